@@ -18,7 +18,7 @@
         'native/format/prior_content.cc',
         'native/format/sector_sums.cc',
         'native/format/segment.cc',
-        'native/format/spare.cc',
+        'native/format/free_segment.cc',
         'native/format/trailer.cc',
         'native/format/witness.cc',
         'native/index/log_index.cc',

@@ -71,11 +71,11 @@ Status ReadFormatOptions(const Napi::Object& given, FormatOptions* options) {
   }
   if (const Napi::Value state = given.Get("hardState"); !state.IsUndefined()) {
     const auto object = state.As<Napi::Object>();
-    Result<uint64_t> group = ToInteger(object.Get("group"), "group");
-    if (!group.ok()) return group.status();
+    Result<uint64_t> sublog = ToInteger(object.Get("sublog"), "sublog");
+    if (!sublog.ok()) return sublog.status();
     Result<HardState> hard_state = ToHardState(object.Get("term"), object.Env().Null());
     if (!hard_state.ok()) return hard_state.status();
-    options->hard_state_group = group.value();
+    options->hard_state_sublog = sublog.value();
     options->hard_state = hard_state.value();
   }
   return Status();

@@ -61,9 +61,9 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
       !status.ok()) {
     return status;
   }
-  uint64_t spares = options_.max_spares;
-  if (Status status = ReadInteger(given, "spareSegments", 0, 64, &spares); !status.ok()) return status;
-  options_.max_spares = static_cast<uint32_t>(spares);
+  uint64_t free_segments = options_.max_free_segments;
+  if (Status status = ReadInteger(given, "freeSegments", 0, 64, &free_segments); !status.ok()) return status;
+  options_.max_free_segments = static_cast<uint32_t>(free_segments);
   options_.max_pending_bytes = pending_bytes;
   options_.allow_buffered = given.Get("allowBuffered").ToBoolean();
   options_.driven_by = DrivenBy::kCaller;
@@ -289,9 +289,9 @@ Napi::Value NativeJournal::AppendReceived(const Napi::CallbackInfo& info) {
     if (!number.ok()) return Throw(env, number.status());
     numbers[at] = number.value();
   }
-  const auto [offset, spare_bytes, commit, term] = numbers;
+  const auto [offset, headroom_bytes, commit, term] = numbers;
   if (offset > frame.value().size()) return Throw(env, BadArgument("offset must lie within the frame"));
-  const Result<uint64_t> ticket = journal_->AppendAll(frame.value().subspan(offset), spare_bytes);
+  const Result<uint64_t> ticket = journal_->AppendAll(frame.value().subspan(offset), headroom_bytes);
   if (!ticket.ok()) {
     const Code code = ticket.status().code();
     const bool refused = ticket.status().is_short() || code == Code::kOverloaded || code == Code::kBadBatch;
@@ -318,20 +318,20 @@ Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {
 
 Napi::Value NativeJournal::SaveHardState(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
-  Result<uint64_t> group = ToInteger(info[0], "group");
-  if (!group.ok()) return Throw(info.Env(), group.status());
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Result<HardState> state = ToHardState(info[1], info[2]);
   if (!state.ok()) return Throw(info.Env(), state.status());
-  return Ticket(info.Env(), journal_->SaveHardState(group.value(), state.value()));
+  return Ticket(info.Env(), journal_->SaveHardState(sublog.value(), state.value()));
 }
 
 Napi::Value NativeJournal::TruncateSuffix(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
-  Result<uint64_t> group = ToInteger(info[0], "group");
-  if (!group.ok()) return Throw(info.Env(), group.status());
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Result<uint64_t> from = ToInteger(info[1], "fromIndex");
   if (!from.ok()) return Throw(info.Env(), from.status());
-  return Ticket(info.Env(), journal_->TruncateSuffix(group.value(), from.value()));
+  return Ticket(info.Env(), journal_->TruncateSuffix(sublog.value(), from.value()));
 }
 
 Napi::Value NativeJournal::TruncatePrefix(const Napi::CallbackInfo& info) {
@@ -344,25 +344,25 @@ Napi::Value NativeJournal::SaveCommitHint(const Napi::CallbackInfo& info) {
 
 Napi::Value NativeJournal::SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
-  Result<uint64_t> group = ToInteger(info[0], "group");
-  if (!group.ok()) return Throw(info.Env(), group.status());
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Result<uint64_t> index = ToInteger(info[1], "index");
   if (!index.ok()) return Throw(info.Env(), index.status());
   Result<uint64_t> term = ToInteger(info[2], "term");
   if (!term.ok()) return Throw(info.Env(), term.status());
-  return Ticket(info.Env(), ((*journal_).*call)(group.value(), {index.value(), term.value()}));
+  return Ticket(info.Env(), ((*journal_).*call)(sublog.value(), {index.value(), term.value()}));
 }
 
 Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   if (!CheckOpen(env)) return env.Undefined();
-  Result<uint64_t> group = ToInteger(info[0], "group");
-  if (!group.ok()) return Throw(env, group.status());
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(env, sublog.status());
   Result<uint64_t> from = ToInteger(info[1], "fromIndex");
   if (!from.ok()) return Throw(env, from.status());
   Result<uint64_t> max_bytes = ToInteger(info[2], "maxBytes");
   if (!max_bytes.ok()) return Throw(env, max_bytes.status());
-  Result<ReadPlan> plan = journal_->PlanRead(group.value(), from.value(), max_bytes.value());
+  Result<ReadPlan> plan = journal_->PlanRead(sublog.value(), from.value(), max_bytes.value());
   if (!plan.ok()) return Rejected(env, plan.status());
   Napi::Uint8Array bytes = Napi::Uint8Array::New(env, plan.value().bytes);
   // The allocation fails while the JavaScript thread is being terminated. Nobody waits for the result then.
@@ -386,20 +386,20 @@ Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   return promise;
 }
 
-Napi::Value NativeJournal::Group(const Napi::CallbackInfo& info) {
+Napi::Value NativeJournal::SublogState(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
-  Result<uint64_t> group = ToInteger(info[0], "group");
-  if (!group.ok()) return Throw(info.Env(), group.status());
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Napi::Value answer;
-  journal_->VisitGroup(group.value(), [&](const GroupLog& log) { answer = ToObject(info.Env(), log); });
+  journal_->VisitSublog(sublog.value(), [&](const Sublog& log) { answer = ToObject(info.Env(), log); });
   return answer;
 }
 
-Napi::Value NativeJournal::Groups(const Napi::CallbackInfo& info) {
+Napi::Value NativeJournal::Sublogs(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
-  const std::vector<uint64_t> groups = journal_->Groups();
-  Napi::Array answer = Napi::Array::New(info.Env(), groups.size());
-  for (uint32_t at = 0; at < groups.size(); ++at) answer[at] = ToNumber(info.Env(), groups[at]);
+  const std::vector<uint64_t> sublogs = journal_->Sublogs();
+  Napi::Array answer = Napi::Array::New(info.Env(), sublogs.size());
+  for (uint32_t at = 0; at < sublogs.size(); ++at) answer[at] = ToNumber(info.Env(), sublogs[at]);
   return answer;
 }
 
@@ -450,7 +450,7 @@ Napi::Value NativeJournal::Stats(const Napi::CallbackInfo& info) {
   object["durabilityWarning"] = StringOrNull(env, stats.durability_warning);
   object["writeMode"] = Napi::String::New(env, WriteModeName(stats.write_mode));
   object["blocksInFlight"] = ToNumber(env, stats.blocks_in_flight);
-  object["spareSegments"] = ToNumber(env, stats.spare_segments);
+  object["freeSegments"] = ToNumber(env, stats.free_segments);
   object["noSpace"] = Napi::Boolean::New(env, stats.no_space);
   object["shortage"] = stats.no_space ? Napi::String::New(env, CodeName(stats.shortage)) : env.Null();
   object["damaged"] = ToNumber(env, stats.damaged);

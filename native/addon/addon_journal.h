@@ -39,7 +39,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
          InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
          InstanceMethod<&NativeJournal::TruncatePrefix>("truncatePrefix"),
          InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"), InstanceMethod<&NativeJournal::Read>("read"),
-         InstanceMethod<&NativeJournal::Group>("group"), InstanceMethod<&NativeJournal::Groups>("groups"),
+         InstanceMethod<&NativeJournal::SublogState>("sublog"), InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
          InstanceMethod<&NativeJournal::Repair>("repair"), InstanceMethod<&NativeJournal::Damage>("damage"),
          InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"), InstanceMethod<&NativeJournal::Stats>("stats")});
   }
@@ -131,8 +131,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   using IndexTermCall = Result<uint64_t> (Journal::*)(uint64_t, IndexTerm);
   Napi::Value SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call);
   Napi::Value Read(const Napi::CallbackInfo& info);
-  Napi::Value Group(const Napi::CallbackInfo& info);
-  Napi::Value Groups(const Napi::CallbackInfo& info);
+  Napi::Value SublogState(const Napi::CallbackInfo& info);
+  Napi::Value Sublogs(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);
   Napi::Value Damage(const Napi::CallbackInfo& info);
   Napi::Value LimitBlocks(const Napi::CallbackInfo& info);

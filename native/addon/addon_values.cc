@@ -135,7 +135,7 @@ Napi::Object ToObject(Napi::Env env, const RecoveryReport& report) {
   return object;
 }
 
-Napi::Object ToObject(Napi::Env env, const GroupLog& log) {
+Napi::Object ToObject(Napi::Env env, const Sublog& log) {
   Napi::Object hard_state = Napi::Object::New(env);
   hard_state["term"] = ToNumber(env, log.hard_state().term);
   if (log.hard_state().voted_for == Id128{}) {
@@ -168,7 +168,7 @@ Napi::Object ToObject(Napi::Env env, const GroupLog& log) {
 
 Napi::Object ToObject(Napi::Env env, const DamagedRange& range) {
   Napi::Object object = Napi::Object::New(env);
-  object["group"] = ToNumber(env, range.group);
+  object["sublog"] = ToNumber(env, range.sublog);
   object["from"] = ToNumber(env, range.from);
   object["to"] = ToNumber(env, range.to);
   const bool hole = range.at.segment == 0;
@@ -201,7 +201,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection) {
   Napi::Array logs = Napi::Array::New(env, inspection.logs.size());
   for (uint32_t at = 0; at < inspection.logs.size(); ++at) {
     Napi::Object log = Napi::Object::New(env);
-    log["group"] = ToNumber(env, inspection.logs[at].group);
+    log["sublog"] = ToNumber(env, inspection.logs[at].sublog);
     log["logStart"] = ToObject(env, inspection.logs[at].start);
     log["tail"] = ToObject(env, inspection.logs[at].tail);
     log["bytes"] = ToNumber(env, inspection.logs[at].bytes);
@@ -243,16 +243,16 @@ Napi::Object ToObject(Napi::Env env, const Cut& cut) {
   Napi::Array keeps = Napi::Array::New(env, cut.keeps.size());
   for (uint32_t at = 0; at < cut.keeps.size(); ++at) {
     Napi::Object kept = Napi::Object::New(env);
-    kept["group"] = ToNumber(env, cut.keeps[at].group);
+    kept["sublog"] = ToNumber(env, cut.keeps[at].sublog);
     kept["tail"] = addon::ToObject(env, cut.keeps[at].tail);
     keeps[at] = kept;
   }
   object["keeps"] = keeps;
   const TrailingData& loses = cut.loses;
   Napi::Array ranges = Napi::Array::New(env);
-  for (const auto& [group, range] : loses.lost) {
+  for (const auto& [sublog, range] : loses.lost) {
     Napi::Object lost = Napi::Object::New(env);
-    lost["group"] = ToNumber(env, group);
+    lost["sublog"] = ToNumber(env, sublog);
     lost["from"] = ToNumber(env, range.from);
     lost["to"] = ToNumber(env, range.to);
     ranges[ranges.Length()] = lost;

@@ -8,7 +8,7 @@ namespace scriptorium {
 namespace {
 
 constexpr uint8_t kHead = 0;
-constexpr uint8_t kGroup = 1;
+constexpr uint8_t kSublog = 1;
 
 Status CorruptBase(const char* what) { return Status(Code::kCorrupt, std::string("a base record ") + what); }
 
@@ -22,7 +22,7 @@ IndexTerm NextIndexTerm(VarintReader* from) {
   return {index, from->NextUpTo(kMaxInteger)};
 }
 
-bool Possible(const GroupBase& base) {
+bool Possible(const SublogBase& base) {
   if (base.tail.index < base.log_start.index || base.tail.term < base.log_start.term) return false;
   if (base.tail.index == base.log_start.index) {
     return base.tail == base.log_start && base.term_runs.empty() && base.configurations.empty();
@@ -39,8 +39,8 @@ bool Possible(const GroupBase& base) {
 
 }  // namespace
 
-std::vector<uint8_t> EncodeGroupBase(const GroupBase& base) {
-  std::vector<uint8_t> bytes{kGroup};
+std::vector<uint8_t> EncodeSublogBase(const SublogBase& base) {
+  std::vector<uint8_t> bytes{kSublog};
   Put(&bytes, base.log_start);
   Put(&bytes, base.tail);
   Put(&bytes, base.commit_hint);
@@ -62,10 +62,10 @@ std::vector<uint8_t> EncodeGroupBase(const GroupBase& base) {
   return bytes;
 }
 
-Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload) {
-  if (payload.empty() || payload[0] != kGroup) return CorruptBase("is of no known kind");
+Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
+  if (payload.empty() || payload[0] != kSublog) return CorruptBase("is of no known kind");
   VarintReader reader(payload.subspan(1));
-  GroupBase base;
+  SublogBase base;
   base.log_start = NextIndexTerm(&reader);
   base.tail = NextIndexTerm(&reader);
   base.commit_hint.index = reader.Next();
@@ -99,7 +99,7 @@ Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload) {
 
 std::vector<uint8_t> EncodeBaseHead(const BaseHead& head) {
   std::vector<uint8_t> bytes{kHead};
-  PutVarint(&bytes, head.groups);
+  PutVarint(&bytes, head.sublogs);
   return bytes;
 }
 
@@ -109,7 +109,7 @@ Result<BaseHead> DecodeBaseHead(std::span<const uint8_t> payload) {
   if (!IsBaseHead(payload)) return CorruptBase("is not the head where one must stand");
   VarintReader reader(payload.subspan(1));
   BaseHead head;
-  head.groups = reader.Next();
+  head.sublogs = reader.Next();
   if (!reader.done()) return CorruptBase("has the wrong length");
   return head;
 }

@@ -1,5 +1,5 @@
-// Each segment begins with base records. They hold the state of all Raft groups, so that older segments can be deleted.
-// The first base record says how many groups follow. Either all base records of a segment are applied, or none.
+// Each segment begins with base records. They hold the state of all sublogs, so that older segments can be deleted.
+// The first base record says how many sublogs follow. Either all base records of a segment are applied, or none.
 #ifndef SCRIPTORIUM_BASE_RECORD_H_
 #define SCRIPTORIUM_BASE_RECORD_H_
 
@@ -30,23 +30,23 @@ struct TermRun {
   bool operator==(const TermRun&) const = default;
 };
 
-// The state of a Raft group without its log entries.
-struct GroupBase {
+// The state of a sublog without its log entries.
+struct SublogBase {
   IndexTerm log_start;
   IndexTerm tail;
   IndexTerm commit_hint;
   HardState hard_state;
   std::vector<TermRun> term_runs;
   std::vector<uint64_t> configurations;
-  bool operator==(const GroupBase&) const = default;
+  bool operator==(const SublogBase&) const = default;
 };
 
-std::vector<uint8_t> EncodeGroupBase(const GroupBase& base);
+std::vector<uint8_t> EncodeSublogBase(const SublogBase& base);
 // Returns CORRUPT if the base record is invalid.
-Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload);
+Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload);
 
 struct BaseHead {
-  uint64_t groups = 0;  // Number of base records that follow, one for each Raft group.
+  uint64_t sublogs = 0;  // Number of base records that follow, one for each sublog.
 };
 
 std::vector<uint8_t> EncodeBaseHead(const BaseHead& head);
@@ -54,7 +54,7 @@ bool IsBaseHead(std::span<const uint8_t> payload);
 Result<BaseHead> DecodeBaseHead(std::span<const uint8_t> payload);
 
 struct BasePayload {
-  uint64_t group;
+  uint64_t sublog;
   std::vector<uint8_t> bytes;
 };
 

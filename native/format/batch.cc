@@ -18,7 +18,7 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   if (Load<uint16_t>(at + 6) != 0) return Bad("unknown flags");
   BatchHeader header{};
   header.kind = at[5];
-  header.group = Load<uint64_t>(at + 8);
+  header.sublog = Load<uint64_t>(at + 8);
   header.term = Load<uint64_t>(at + 16);
   header.first_index = Load<uint64_t>(at + 24);
   header.timestamp_millis = Load<uint64_t>(at + 32);
@@ -27,8 +27,8 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   header.body_crc = Load<uint32_t>(at + 48);
   if (header.count == 0) return Bad("no entries");
   if (header.first_index == 0) return Bad("indexes start at 1");
-  if (header.group > kMaxInteger || header.term > kMaxInteger || header.first_index > kMaxInteger - header.count) {
-    return Bad("group, term or index beyond 2^53");
+  if (header.sublog > kMaxInteger || header.term > kMaxInteger || header.first_index > kMaxInteger - header.count) {
+    return Bad("sublog, term or index beyond 2^53");
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
   // Each log entry takes at least 4 bytes, for its length. So the size of the batch body limits the number of entries.
@@ -67,7 +67,7 @@ void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
   Store<uint32_t>(at, kBatchMagic);
   at[4] = kBatchVersion;
   at[5] = known.kind;
-  Store<uint64_t>(at + 8, known.group);
+  Store<uint64_t>(at + 8, known.sublog);
   Store<uint64_t>(at + 16, known.term);
   Store<uint64_t>(at + 24, known.first_index);
   Store<uint64_t>(at + 32, kLostTime);

@@ -16,7 +16,7 @@ inline constexpr uint32_t kBatchMagic = 0x54414253;  // The letters "SBAT", whic
 inline constexpr uint8_t kBatchVersion = 1;
 inline constexpr size_t kBatchHeaderBytes = 56;
 inline constexpr size_t kMaxBatchBytes = 4 << 20;
-// Indexes, terms and groups become JavaScript numbers, which are exact only up to 2^53 - 1.
+// Indexes, terms and sublogs become JavaScript numbers, which are exact only up to 2^53 - 1.
 inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 
 inline constexpr uint8_t kBatchCommand = 1;
@@ -28,7 +28,7 @@ inline constexpr uint64_t kLostTime = UINT64_MAX;
 
 struct BatchHeader {
   uint8_t kind;
-  uint64_t group;
+  uint64_t sublog;
   uint64_t term;
   uint64_t first_index;
   uint64_t timestamp_millis;

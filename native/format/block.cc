@@ -102,13 +102,13 @@ void BlockBuffer::Begin(Position position, uint64_t sequence, size_t limit, size
   record_count_ = 0;
 }
 
-uint32_t BlockBuffer::Append(RecordType type, uint64_t group, uint64_t ordinal, std::span<const uint8_t> payload) {
+uint32_t BlockBuffer::Append(RecordType type, uint64_t sublog, uint64_t ordinal, std::span<const uint8_t> payload) {
   uint8_t* to = bytes_.data() + used_;
   to[0] = static_cast<uint8_t>(type);
   to[1] = 0;
   Store<uint16_t>(to + 2, 0);
   Store<uint32_t>(to + 4, static_cast<uint32_t>(payload.size()));
-  Store<uint64_t>(to + 8, group);
+  Store<uint64_t>(to + 8, sublog);
   Store<uint64_t>(to + 16, ordinal);
   const auto offset = static_cast<uint32_t>(used_ + kRecordHeaderBytes);
   used_ = offset;

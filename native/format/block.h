@@ -78,7 +78,7 @@ inline constexpr size_t kReleaseBytes = 8;
 
 struct Record {
   RecordType type;
-  uint64_t group;
+  uint64_t sublog;
   uint64_t ordinal;  // Number of the record in its journal: 1, 2, 3 … without gaps.
   std::span<const uint8_t> payload;
   uint32_t offset;  // Offset of the payload from the start of the block.
@@ -101,7 +101,7 @@ class BlockBuffer {
   void Begin(Position position, uint64_t sequence, size_t limit, size_t alignment);
   bool Fits(size_t payload_bytes) const { return used_ + RecordBytes(payload_bytes) <= limit_; }
   // The caller must check that the record fits. Returns the offset of the payload in the block.
-  uint32_t Append(RecordType type, uint64_t group, uint64_t ordinal, std::span<const uint8_t> payload);
+  uint32_t Append(RecordType type, uint64_t sublog, uint64_t ordinal, std::span<const uint8_t> payload);
   // Adds the block header, which counts the sectors that equal `prior`, the old data in the file. Recovery must not
   // take these for unwritten sectors. `sums` receives the checksum of each sector, unless it is null.
   BlockHeader Finish(uint64_t nonce, uint64_t durable_through, uint32_t previous_crc, const PriorContent& prior,

@@ -8,7 +8,7 @@
 namespace scriptorium {
 namespace {
 
-// Maximum size of a batch entry in the footer, in bytes: tag, group, term, first index, count, offset and length.
+// Maximum size of a batch entry in the footer, in bytes: tag, sublog, term, first index, count, offset and length.
 constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
 constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;  // Each footer block starts with a record count.
 constexpr size_t kMaxChunkBytes = kMaxFooterBlockBytes - kMaxAlignment - kMaxPrefixBytes;
@@ -19,7 +19,7 @@ Status CorruptFooter(const char* what) { return Status(Code::kCorrupt, std::stri
 
 }  // namespace
 
-void FooterBuilder::Note(RecordType type, uint64_t group, std::span<const uint8_t> payload, uint32_t offset) {
+void FooterBuilder::Note(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, uint32_t offset) {
   if (type == RecordType::kBase) {
     ++base_records_;
     return;
@@ -29,7 +29,7 @@ void FooterBuilder::Note(RecordType type, uint64_t group, std::span<const uint8_
     // The caller has already checked that `payload` is a valid batch.
     const uint8_t* at = payload.data();
     entries_.push_back(static_cast<uint8_t>(static_cast<int>(type) | (at[5] << kKindShift)));
-    PutVarint(&entries_, group);
+    PutVarint(&entries_, sublog);
     PutVarint(&entries_, Load<uint64_t>(at + 16));
     PutVarint(&entries_, Load<uint64_t>(at + 24));
     PutVarint(&entries_, Load<uint32_t>(at + 40));
@@ -38,7 +38,7 @@ void FooterBuilder::Note(RecordType type, uint64_t group, std::span<const uint8_
     next_offset_ = offset + static_cast<uint32_t>(payload.size());
   } else {
     entries_.push_back(static_cast<uint8_t>(type));
-    PutVarint(&entries_, group);
+    PutVarint(&entries_, sublog);
     PutVarint(&entries_, payload.size());
     entries_.insert(entries_.end(), payload.begin(), payload.end());
   }
@@ -83,14 +83,14 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
     if (HoldsBatch(entry.type)) {
       BatchHeader& batch = entry.batch;
       batch.kind = kind;
-      batch.group = entry.group;
+      batch.sublog = entry.sublog;
       batch.term = reader.NextUpTo(kMaxInteger);
       batch.first_index = reader.NextUpTo(kMaxInteger);
       batch.count = static_cast<uint32_t>(reader.NextUpTo(UINT32_MAX));
       const uint64_t gap = reader.NextUpTo(end_ - next_offset_);
       const uint64_t bytes = reader.NextUpTo(kMaxBatchBytes);
       if (!reader.ok() || kind > kBatchLastKind || bytes < kBatchHeaderBytes || batch.count == 0 ||
-          batch.first_index == 0 || batch.first_index > kMaxInteger - batch.count || batch.group > kMaxInteger) {
+          batch.first_index == 0 || batch.first_index > kMaxInteger - batch.count || batch.sublog > kMaxInteger) {
         return CorruptFooter("names a batch that cannot be");
       }
       if (bytes > end_ - next_offset_ - gap || next_offset_ + gap < begin_) {

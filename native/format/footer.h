@@ -20,7 +20,7 @@ inline constexpr size_t kMaxFooterBlockBytes = 1 << 20;
 struct FooterEntry {
   RecordType type;
   uint64_t ordinal;
-  uint64_t group;
+  uint64_t sublog;
   BatchHeader batch;                 // If the record is a log batch, the header fields that the log index needs.
   uint32_t offset;                   // If the record is a log batch, its position in the segment, in bytes.
   std::span<const uint8_t> payload;  // The complete payload. Set for all records except batches.
@@ -29,7 +29,7 @@ struct FooterEntry {
 class FooterBuilder {
  public:
   // `offset` is the position of the payload in the segment, in bytes.
-  void Note(RecordType type, uint64_t group, std::span<const uint8_t> payload, uint32_t offset);
+  void Note(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, uint32_t offset);
   void Clear();
 
   // Returns the maximum size of a footer that lists `records` more records and copies `payload_bytes` of their data.

@@ -29,7 +29,8 @@ class SectorSums {
   AlignedBuffer table_;  // Little-endian checksum of each sector, from the segment's first sector on.
 };
 
-// Returns false if the segment has no valid checksums. The caller must then compute them from the whole file (spare.h).
+// Returns false if the segment has no valid checksums. The caller must then compute them from the whole file
+// (free_segment.h).
 Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* table);
 
 }  // namespace scriptorium

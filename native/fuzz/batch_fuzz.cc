@@ -20,7 +20,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const BatchHeader& found = header.value();
     REQUIRE(found.bytes() <= bytes.size() && found.bytes() <= kMaxBatchBytes);
     REQUIRE(found.count > 0 && found.first_index > 0 && found.last_index() >= found.first_index);
-    REQUIRE(found.last_index() <= kMaxInteger && found.term <= kMaxInteger && found.group <= kMaxInteger);
+    REQUIRE(found.last_index() <= kMaxInteger && found.term <= kMaxInteger && found.sublog <= kMaxInteger);
   }
   return 0;
 }

@@ -7,7 +7,7 @@ using namespace scriptorium::fuzz;
 
 namespace {
 
-void CheckLog(const GroupLog& log) {
+void CheckLog(const Sublog& log) {
   REQUIRE(log.log_start().index <= log.tail().index && log.log_start().term <= log.tail().term);
   uint64_t previous = 0;
   for (const BatchEntry& entry : log.batches()) {
@@ -43,7 +43,7 @@ uint64_t Near(Input* input, uint64_t value) {
   return chosen < 250 ? chosen : input->Take<uint64_t>();
 }
 
-std::vector<uint8_t> Payload(RecordType type, uint64_t group, const GroupLog& log, Input* input) {
+std::vector<uint8_t> Payload(RecordType type, uint64_t sublog, const Sublog& log, Input* input) {
   const auto filled = [](std::span<const uint8_t> bytes) { return std::vector<uint8_t>(bytes.begin(), bytes.end()); };
   const uint64_t index = Near(input, log.tail().index);
   const uint64_t term = Near(input, log.tail().term);
@@ -55,7 +55,7 @@ std::vector<uint8_t> Payload(RecordType type, uint64_t group, const GroupLog& lo
   Store<uint32_t>(&batch[0], kBatchMagic);
   batch[4] = kBatchVersion;
   batch[5] = input->Take<uint8_t>() % 4;
-  Store<uint64_t>(&batch[8], group);
+  Store<uint64_t>(&batch[8], sublog);
   Store<uint64_t>(&batch[16], term);
   Store<uint64_t>(&batch[24], index);
   Store<uint32_t>(&batch[40], count);
@@ -74,13 +74,13 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (uint64_t ordinal = 1; !input.empty() && ordinal < 200; ++ordinal) {
     const auto choice = input.Take<uint8_t>();
     const RecordType type = kTypes[choice % std::size(kTypes)];
-    const uint64_t group = choice / std::size(kTypes) % 3;
-    std::vector<uint8_t> payload = Payload(type, group, index.Find(group), &input);
+    const uint64_t sublog = choice / std::size(kTypes) % 3;
+    std::vector<uint8_t> payload = Payload(type, sublog, index.Find(sublog), &input);
     if (choice > 250 && !payload.empty()) payload.resize(input.Take<uint8_t>() % payload.size());
-    const IndexTerm tail = index.Find(group).tail();
-    const Status status = index.Replay({type, group, ordinal, payload, 88}, {1, 8192});
-    if (!status.ok()) REQUIRE(index.Find(group).tail().index == tail.index);
-    CheckLog(index.Find(group));
+    const IndexTerm tail = index.Find(sublog).tail();
+    const Status status = index.Replay({type, sublog, ordinal, payload, 88}, {1, 8192});
+    if (!status.ok()) REQUIRE(index.Find(sublog).tail().index == tail.index);
+    CheckLog(index.Find(sublog));
   }
   return 0;
 }

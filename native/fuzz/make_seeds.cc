@@ -59,15 +59,15 @@ void WriteSummary() {
   footer.Note(RecordType::kHardState, 0, EncodeHardState({2, Incarnation(7)}), 9000);
   footer.Note(RecordType::kBatch, 0, second, 12288 + 88);
   for (const Bytes& payload : footer.Payloads()) Write("segment_summary_fuzz", "footer", 0, payload);
-  GroupBase base;
+  SublogBase base;
   base.log_start = {3, 1};
   base.tail = {9, 4};
   base.commit_hint = {7, 4};
   base.hard_state = {5, Incarnation(1)};
   base.term_runs = {{1, 4}, {4, 6}};
   base.configurations = {5};
-  Write("segment_summary_fuzz", "base", 1, EncodeGroupBase(base));
-  Write("segment_summary_fuzz", "base-head", 1, EncodeBaseHead({.groups = 3}));
+  Write("segment_summary_fuzz", "base", 1, EncodeSublogBase(base));
+  Write("segment_summary_fuzz", "base-head", 1, EncodeBaseHead({.sublogs = 3}));
   Trailer trailer{1, 77, 1, 9, 1, 12, 0, 0x1234, 12288, 16384};
   Bytes bytes(kSegmentFooterBytes);
   EncodeTrailer(trailer, bytes.data());

@@ -36,9 +36,9 @@ void TryBase(const std::vector<uint8_t>& bytes) {
     if (head.ok()) REQUIRE(EncodeBaseHead(head.value()) == bytes);
     return;
   }
-  const Result<GroupBase> base = DecodeGroupBase(bytes);
+  const Result<SublogBase> base = DecodeSublogBase(bytes);
   if (!base.ok()) return;
-  REQUIRE(EncodeGroupBase(base.value()) == bytes);
+  REQUIRE(EncodeSublogBase(base.value()) == bytes);
   REQUIRE(base.value().log_start.index <= base.value().tail.index);
 }
 

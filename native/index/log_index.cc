@@ -12,7 +12,7 @@ std::string Number(uint64_t number) { return std::to_string(number); }
 
 }  // namespace
 
-Status GroupLog::CheckAppend(const BatchHeader& batch) const {
+Status Sublog::CheckAppend(const BatchHeader& batch) const {
   if (batch.first_index != tail_.index + 1) {
     return Status(Code::kBadOption,
                   "a batch at index " + Number(batch.first_index) + " does not follow the tail " + Number(tail_.index));
@@ -24,7 +24,7 @@ Status GroupLog::CheckAppend(const BatchHeader& batch) const {
   return Status();
 }
 
-void GroupLog::ApplyAppend(const BatchHeader& batch, Position at) {
+void Sublog::ApplyAppend(const BatchHeader& batch, Position at) {
   batches_.push_back({batch.first_index, at.segment, at.offset, static_cast<uint32_t>(batch.bytes())});
   Keep(batches_.back());
   if (term_runs_.empty() || term_runs_.back().term != batch.term) term_runs_.push_back({batch.term, batch.first_index});
@@ -32,7 +32,7 @@ void GroupLog::ApplyAppend(const BatchHeader& batch, Position at) {
   tail_ = {batch.last_index(), batch.term};
 }
 
-Status GroupLog::CheckHardState(const HardState& state) const {
+Status Sublog::CheckHardState(const HardState& state) const {
   if (state.term > kMaxInteger) return Status(Code::kBadOption, "term beyond 2^53");
   if (state.term < hard_state_.term) {
     return Status(Code::kBadOption,
@@ -45,7 +45,7 @@ Status GroupLog::CheckHardState(const HardState& state) const {
   return Status();
 }
 
-Status GroupLog::CheckTruncateSuffix(uint64_t from) const {
+Status Sublog::CheckTruncateSuffix(uint64_t from) const {
   if (from <= log_start_.index) {
     return Status(Code::kRangeGone,
                   "cannot cut from index " + Number(from) + ": the log starts after index " + Number(log_start_.index));
@@ -59,7 +59,7 @@ Status GroupLog::CheckTruncateSuffix(uint64_t from) const {
   return Status();
 }
 
-void GroupLog::ApplyTruncateSuffix(uint64_t from) {
+void Sublog::ApplyTruncateSuffix(uint64_t from) {
   damaged_.erase(damaged_.lower_bound(from), damaged_.end());
   while (!batches_.empty() && batches_.back().first_index >= from) {
     Forget(batches_.back());
@@ -70,7 +70,7 @@ void GroupLog::ApplyTruncateSuffix(uint64_t from) {
   tail_ = {from - 1, term_runs_.empty() ? log_start_.term : term_runs_.back().term};
 }
 
-Status GroupLog::CheckTruncatePrefix(IndexTerm start) const {
+Status Sublog::CheckTruncatePrefix(IndexTerm start) const {
   if (start.index > kMaxInteger || start.term > kMaxInteger)
     return Status(Code::kBadOption, "index or term beyond 2^53");
   if (start.index < log_start_.index) {
@@ -89,7 +89,7 @@ Status GroupLog::CheckTruncatePrefix(IndexTerm start) const {
   return Status();
 }
 
-void GroupLog::ApplyTruncatePrefix(IndexTerm start) {
+void Sublog::ApplyTruncatePrefix(IndexTerm start) {
   log_start_ = start;
   if (start.index >= tail_.index) {
     for (const BatchEntry& entry : batches_) Forget(entry);
@@ -113,7 +113,7 @@ void GroupLog::ApplyTruncatePrefix(IndexTerm start) {
   while (!configurations_.empty() && configurations_.front() <= start.index) configurations_.pop_front();
 }
 
-Status GroupLog::CheckMove(const BatchHeader& batch) const {
+Status Sublog::CheckMove(const BatchHeader& batch) const {
   const Status differs(Code::kBadOption,
                        "a moved batch at index " + Number(batch.first_index) + " is not what the log holds there");
   const uint64_t first = std::max(batch.first_index, log_start_.index + 1);
@@ -132,7 +132,7 @@ Status GroupLog::CheckMove(const BatchHeader& batch) const {
   return same ? Status() : differs;
 }
 
-void GroupLog::ApplyMove(const BatchHeader& batch, Position at) {
+void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   const size_t found = Find(std::max(batch.first_index, log_start_.index + 1));
   BatchEntry& entry = batches_[found];
   const BatchEntry moved{batch.first_index, at.segment, at.offset, static_cast<uint32_t>(batch.bytes())};
@@ -153,7 +153,7 @@ void GroupLog::ApplyMove(const BatchHeader& batch, Position at) {
   }
 }
 
-bool GroupLog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> body_crc) {
+bool Sublog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> body_crc) {
   const uint64_t inside = std::max(first_index, log_start_.index + 1);
   if (inside > tail_.index) return false;
   const BatchEntry& entry = batches_[Find(inside)];
@@ -161,7 +161,7 @@ bool GroupLog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint
   return damaged_.emplace(first_index, body_crc).second;
 }
 
-Status GroupLog::CheckRepair(const BatchHeader& batch) const {
+Status Sublog::CheckRepair(const BatchHeader& batch) const {
   if (Status status = CheckMove(batch); !status.ok()) return status;
   const size_t at = Find(std::max(batch.first_index, log_start_.index + 1));
   if (!Unreadable(at)) return Status(Code::kBadOption, "index " + Number(batch.first_index) + " is not damaged");
@@ -172,13 +172,13 @@ Status GroupLog::CheckRepair(const BatchHeader& batch) const {
   return Status();
 }
 
-BatchHeader GroupLog::Recall(uint64_t group, uint64_t first_index) const {
+BatchHeader Sublog::Recall(uint64_t sublog, uint64_t first_index) const {
   const uint64_t inside = std::max(first_index, log_start_.index + 1);
   const size_t at = Find(inside);
   BatchHeader batch{};
   batch.kind = std::binary_search(configurations_.begin(), configurations_.end(), first_index) ? kBatchConfiguration
                                                                                                : kBatchCommand;
-  batch.group = group;
+  batch.sublog = sublog;
   batch.term = TermAt(inside);
   batch.first_index = first_index;
   batch.count = static_cast<uint32_t>(LastIndexOf(at) - first_index + 1);
@@ -186,13 +186,13 @@ BatchHeader GroupLog::Recall(uint64_t group, uint64_t first_index) const {
   return batch;
 }
 
-void GroupLog::VisitDamage(const std::function<void(size_t at)>& visit) const {
+void Sublog::VisitDamage(const std::function<void(size_t at)>& visit) const {
   for (size_t at = 0; at < batches_.size(); ++at) {
     if (Unreadable(at)) visit(at);
   }
 }
 
-GroupBase GroupLog::Base() const {
+SublogBase Sublog::Base() const {
   return {log_start_,
           tail_,
           commit_hint_,
@@ -201,7 +201,7 @@ GroupBase GroupLog::Base() const {
           {configurations_.begin(), configurations_.end()}};
 }
 
-void GroupLog::Adopt(const GroupBase& base) {
+void Sublog::Adopt(const SublogBase& base) {
   log_start_ = base.log_start;
   tail_ = base.tail;
   commit_hint_ = base.commit_hint;
@@ -211,7 +211,7 @@ void GroupLog::Adopt(const GroupBase& base) {
   if (tail_.index > log_start_.index) batches_.push_back({log_start_.index + 1, 0, 0, 0});
 }
 
-size_t GroupLog::Find(uint64_t index) const {
+size_t Sublog::Find(uint64_t index) const {
   assert(index > log_start_.index && index <= tail_.index);
   const auto after =
       std::upper_bound(batches_.begin(), batches_.end(), index,
@@ -219,36 +219,36 @@ size_t GroupLog::Find(uint64_t index) const {
   return static_cast<size_t>(after - batches_.begin()) - 1;
 }
 
-uint64_t GroupLog::TermAt(uint64_t index) const {
+uint64_t Sublog::TermAt(uint64_t index) const {
   if (index == log_start_.index) return log_start_.term;
   const auto after = std::upper_bound(term_runs_.begin(), term_runs_.end(), index,
                                       [](uint64_t wanted, const TermRun& run) { return wanted < run.first_index; });
   return std::prev(after)->term;
 }
 
-const GroupLog& LogIndex::Find(uint64_t group) const {
-  static const GroupLog& empty = *new GroupLog();  // Never free this object: threads may still use it at process exit.
-  const auto found = locations_.find(group);
+const Sublog& LogIndex::Find(uint64_t sublog) const {
+  static const Sublog& empty = *new Sublog();  // Never free this object: threads may still use it at process exit.
+  const auto found = locations_.find(sublog);
   return found == locations_.end() ? empty : *found->second;
 }
 
-Result<GroupLog*> LogIndex::Make(uint64_t group) {
-  const auto found = locations_.find(group);
+Result<Sublog*> LogIndex::Make(uint64_t sublog) {
+  const auto found = locations_.find(sublog);
   if (found != locations_.end()) return found->second;
-  if (group > kMaxInteger) return Status(Code::kBadOption, "group beyond 2^53");
-  if (groups_.size() >= kMaxGroups) return Status(Code::kBadOption, "more than 65536 groups in one directory");
-  GroupLog* made = &groups_.emplace(group, GroupLog(use_.get())).first->second;
-  locations_.emplace(group, made);
+  if (sublog > kMaxInteger) return Status(Code::kBadOption, "sublog beyond 2^53");
+  if (sublogs_.size() >= kMaxSublogs) return Status(Code::kBadOption, "more than 65536 sublogs in one directory");
+  Sublog* made = &sublogs_.emplace(sublog, Sublog(use_.get())).first->second;
+  locations_.emplace(sublog, made);
   return made;
 }
 
 Status LogIndex::Replay(const Record& record, Position block) {
   if (!HoldsBatch(record.type)) {
-    return ReplaySmall(record.type, record.group, record.payload);
+    return ReplaySmall(record.type, record.sublog, record.payload);
   }
   Result<BatchHeader> batch = ParseBatchHeader(record.payload);
   if (!batch.ok()) return batch.status();
-  if (batch.value().bytes() != record.payload.size() || batch.value().group != record.group) {
+  if (batch.value().bytes() != record.payload.size() || batch.value().sublog != record.sublog) {
     return Status(Code::kCorrupt, "a record has the wrong length for its type");
   }
   return ReplayBatch(batch.value(), record.type == RecordType::kMovedBatch,
@@ -257,13 +257,13 @@ Status LogIndex::Replay(const Record& record, Position block) {
 
 Status LogIndex::Replay(const FooterEntry& entry, uint32_t segment) {
   if (!HoldsBatch(entry.type)) {
-    return ReplaySmall(entry.type, entry.group, entry.payload);
+    return ReplaySmall(entry.type, entry.sublog, entry.payload);
   }
   return ReplayBatch(entry.batch, entry.type == RecordType::kMovedBatch, {segment, entry.offset});
 }
 
 Status LogIndex::ReplayBatch(const BatchHeader& batch, bool moved, Position at) {
-  Result<GroupLog*> log = Make(batch.group);
+  Result<Sublog*> log = Make(batch.sublog);
   if (!log.ok()) return log.status();
   if (Status status = moved ? log.value()->CheckMove(batch) : log.value()->CheckAppend(batch); !status.ok()) {
     return status;
@@ -276,20 +276,20 @@ Status LogIndex::ReplayBatch(const BatchHeader& batch, bool moved, Position at) 
   return Status();
 }
 
-Status LogIndex::ReplayBase(uint64_t group, const GroupBase& base, bool adopt) {
-  Result<GroupLog*> log = Make(group);
+Status LogIndex::ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt) {
+  Result<Sublog*> log = Make(sublog);
   if (!log.ok()) return log.status();
   if (adopt ? log.value()->blank() : log.value()->Base() == base) {
     if (adopt) log.value()->Adopt(base);
     return Status();
   }
-  return Status(Code::kCorrupt, "the base of group " + Number(group) + " is not what the records before it come to");
+  return Status(Code::kCorrupt, "the base of sublog " + Number(sublog) + " is not what the records before it come to");
 }
 
 std::vector<DamagedRange> LogIndex::Damage() const {
   std::vector<DamagedRange> damage;
-  for (const auto& [group, log] : groups_) {
-    log.VisitDamage([&, number = group, &held = log](size_t at) {
+  for (const auto& [sublog, log] : sublogs_) {
+    log.VisitDamage([&, number = sublog, &held = log](size_t at) {
       const BatchEntry& entry = held.batches()[at];
       damage.push_back({number, entry.first_index, held.LastIndexOf(at), {entry.segment, entry.offset}});
     });
@@ -299,26 +299,26 @@ std::vector<DamagedRange> LogIndex::Damage() const {
 
 size_t LogIndex::CountBases() const {
   return static_cast<size_t>(
-      std::count_if(groups_.begin(), groups_.end(), [](const auto& group) { return !group.second.blank(); }));
+      std::count_if(sublogs_.begin(), sublogs_.end(), [](const auto& sublog) { return !sublog.second.blank(); }));
 }
 
 std::vector<BasePayload> LogIndex::EncodeBases() const {
   std::vector<BasePayload> payloads{{0, EncodeBaseHead({CountBases()})}};
-  for (const auto& [group, log] : groups_) {
-    if (!log.blank()) payloads.push_back({group, EncodeGroupBase(log.Base())});
+  for (const auto& [sublog, log] : sublogs_) {
+    if (!log.blank()) payloads.push_back({sublog, EncodeSublogBase(log.Base())});
   }
   return payloads;
 }
 
-Status LogIndex::ReplaySmall(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
+Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   const uint8_t* bytes = payload.data();
   const size_t size = payload.size();
   const Status wrong_size(Code::kCorrupt, "a record has the wrong length for its type");
-  // Seal, footer and release records describe the journal and not a single group, so this index ignores them.
+  // Seal, footer and release records describe the journal and not a single sublog, so this index ignores them.
   if (type == RecordType::kSeal || type == RecordType::kFooter || type == RecordType::kRelease) return Status();
-  Result<GroupLog*> made = Make(group);
+  Result<Sublog*> made = Make(sublog);
   if (!made.ok()) return made.status();
-  GroupLog& log = *made.value();
+  Sublog& log = *made.value();
   switch (type) {
     case RecordType::kHardState: {
       if (size != kHardStateBytes) return wrong_size;

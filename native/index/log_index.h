@@ -1,4 +1,4 @@
-// Keeps in memory where each batch of each Raft group's log is on disk. Each change takes two calls: Check… tells
+// Keeps in memory where each batch of each sublog's log is on disk. Each change takes two calls: Check… tells
 // whether a record is allowed, and Apply… changes the index after the record was appended. Between the two calls,
 // nothing else may change the same log. Recovery runs the same checks, so it accepts every record that was appended.
 //
@@ -23,8 +23,8 @@
 
 namespace scriptorium {
 
-// Maximum number of Raft groups in a journal. It bounds the state of all groups, which each segment file must store.
-inline constexpr size_t kMaxGroups = 1 << 16;
+// Maximum number of sublogs in a journal. It bounds the state of all sublogs, which each segment file must store.
+inline constexpr size_t kMaxSublogs = 1 << 16;
 
 // The place of a batch on disk. The last index is not stored: the next batch's first index directly follows it.
 struct BatchEntry {
@@ -38,16 +38,16 @@ struct BatchEntry {
 
 // A range of indexes that is part of a log but cannot be read from this disk.
 struct DamagedRange {
-  uint64_t group;
+  uint64_t sublog;
   uint64_t from;
   uint64_t to;
   Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
 };
 
-class GroupLog {
+class Sublog {
  public:
   // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.
-  explicit GroupLog(SegmentUse* use = nullptr) : use_(use) {}
+  explicit Sublog(SegmentUse* use = nullptr) : use_(use) {}
 
   Status CheckAppend(const BatchHeader& batch) const;
   void ApplyAppend(const BatchHeader& batch, Position at);
@@ -75,13 +75,13 @@ class GroupLog {
   // Accepts another scribe's copy of a damaged or missing batch only if it has the original content.
   Status CheckRepair(const BatchHeader& batch) const;
   // Rebuilds the header of a stored batch from the index, without reading the disk.
-  BatchHeader Recall(uint64_t group, uint64_t first_index) const;
+  BatchHeader Recall(uint64_t sublog, uint64_t first_index) const;
   void VisitDamage(const std::function<void(size_t at)>& visit) const;
 
-  bool blank() const { return Base() == GroupBase(); }
-  GroupBase Base() const;
-  // Sets the initial state of a Raft group from `base`, which describes the log entries without their content.
-  void Adopt(const GroupBase& base);
+  bool blank() const { return Base() == SublogBase(); }
+  SublogBase Base() const;
+  // Sets the initial state of a sublog from `base`, which describes the log entries without their content.
+  void Adopt(const SublogBase& base);
 
   // Stores a commit index that a leader sent, without checking it. Code that uses this index must check it (R17).
   void ApplyCommitHint(IndexTerm hint) { commit_hint_ = hint; }
@@ -128,30 +128,30 @@ class GroupLog {
 
 class LogIndex {
  public:
-  // Returns the log of a group, or an empty log if the group does not exist.
-  const GroupLog& Find(uint64_t group) const;
-  // Returns the log of a group, and creates the log if the group is new. Fails beyond kMaxGroups groups.
-  Result<GroupLog*> Make(uint64_t group);
+  // Returns the log of a sublog, or an empty log if the sublog does not exist.
+  const Sublog& Find(uint64_t sublog) const;
+  // Returns the log of a sublog, and creates the log if the sublog is new. Fails beyond kMaxSublogs sublogs.
+  Result<Sublog*> Make(uint64_t sublog);
   // Checks a record read from disk, and updates the index. `block` is the position of the block that holds the record.
   Status Replay(const Record& record, Position block);
   Status Replay(const FooterEntry& entry, uint32_t segment);
-  // Checks that a Raft group's state equals `base`, the state saved in a segment. With `adopt`, loads `base` instead.
-  Status ReplayBase(uint64_t group, const GroupBase& base, bool adopt);
+  // Checks that a sublog's state equals `base`, the state saved in a segment. With `adopt`, loads `base` instead.
+  Status ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt);
   size_t CountBases() const;
-  // Encodes the state of all groups for the start of a new segment. The first record holds the number of groups.
+  // Encodes the state of all sublogs for the start of a new segment. The first record holds the number of sublogs.
   std::vector<BasePayload> EncodeBases() const;
-  const std::map<uint64_t, GroupLog>& groups() const { return groups_; }
+  const std::map<uint64_t, Sublog>& sublogs() const { return sublogs_; }
   std::vector<DamagedRange> Damage() const;
   const SegmentUse& use() const { return *use_; }
 
  private:
   Status ReplayBatch(const BatchHeader& batch, bool moved, Position at);
-  Status ReplaySmall(RecordType type, uint64_t group, std::span<const uint8_t> payload);
+  Status ReplaySmall(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
 
-  std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each GroupLog points to it.
-  std::map<uint64_t, GroupLog> groups_;
-  // A hash map, because every append looks up its group. The pointers stay valid, because groups are never removed.
-  std::unordered_map<uint64_t, GroupLog*> locations_;
+  std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each Sublog points to it.
+  std::map<uint64_t, Sublog> sublogs_;
+  // A hash map, because every append looks up its sublog. The pointers stay valid, because sublogs are never removed.
+  std::unordered_map<uint64_t, Sublog*> locations_;
 };
 
 std::array<uint8_t, kHardStateBytes> EncodeHardState(const HardState& state);

@@ -45,7 +45,7 @@ class WriteQueue {
   // At most `depth` writes may be in flight. `alignment` is the required alignment of file offsets and lengths.
   virtual void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                       uint64_t tag) = 0;
-  // Like Submit(), but the same system call then sleeps until a write completes, or for `micros` at most.
+  // Submits the write, and sleeps in the same system call until a write completes, or for `micros` at most.
   virtual void SubmitAndWait(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                              uint64_t tag, uint32_t /* micros */) {
     Submit(file, from, bytes, offset, alignment, tag);

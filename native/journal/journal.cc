@@ -130,8 +130,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
   segments_ = std::make_unique<SegmentStore>(
       files,
       SegmentStore::Options{options.directory, identity_, segment_bytes_, volume_, driven_by_ != DrivenBy::kNobody,
-                            options.max_spares, lock_.get()},
-      recovered.segments, recovered.dead, std::move(recovered.spares));
+                            options.max_free_segments, lock_.get()},
+      recovered.segments, recovered.dead, std::move(recovered.free_segments));
   for (const Trailer& trailer : recovered.missing_trailers) segments_->Finish(trailer, nullptr);
   if (released_ > 0) segments_->Release(released_);
   commit_ = std::make_unique<GroupCommit>(
@@ -150,16 +150,16 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
 Journal::~Journal() { (void)Close(); }
 
 template <typename Check, typename Apply>
-Result<uint64_t> Journal::Take(RecordType type, uint64_t group, std::span<const uint8_t> payload, Check check,
+Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check,
                                Apply apply) {
   std::lock_guard lock(mutex_);
-  Result<GroupLog*> log = index_.Make(group);
+  Result<Sublog*> log = index_.Make(sublog);
   if (!log.ok()) return log.status();
   if (Status status = check(*log.value()); !status.ok()) return status;
-  Result<GroupCommit::Appended> appended = commit_->Append(type, group, payload);
+  Result<GroupCommit::Appended> appended = commit_->Append(type, sublog, payload);
   if (!appended.ok()) return appended.status();
   apply(*log.value(), appended.value().payload);
-  // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all groups.
+  // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all sublogs.
   const bool begun = based_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
   return appended.value().ticket;
@@ -185,7 +185,7 @@ Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
   return AppendEach(headers, batches);
 }
 
-Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t spare_bytes) {
+Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes) {
   std::vector<BatchHeader> headers;
   std::span<const uint8_t> rest = batches;
   do {
@@ -195,7 +195,7 @@ Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t spa
     headers.push_back(header.value());
     rest = rest.subspan(header.value().bytes());
   } while (!rest.empty());
-  if (Status status = Admit(headers.size(), batches.size() + spare_bytes); !status.ok()) return status;
+  if (Status status = Admit(headers.size(), batches.size() + headroom_bytes); !status.ok()) return status;
   return AppendEach(headers, batches);
 }
 
@@ -217,35 +217,35 @@ Status Journal::Admit(size_t batches, size_t bytes) {
 
 Result<uint64_t> Journal::AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch) {
   return Take(
-      RecordType::kBatch, header.group, batch, [&](const GroupLog& log) { return log.CheckAppend(header); },
-      [&](GroupLog& log, Position at) { log.ApplyAppend(header, at); });
+      RecordType::kBatch, header.sublog, batch, [&](const Sublog& log) { return log.CheckAppend(header); },
+      [&](Sublog& log, Position at) { log.ApplyAppend(header, at); });
 }
 
-Result<uint64_t> Journal::SaveHardState(uint64_t group, const HardState& state) {
+Result<uint64_t> Journal::SaveHardState(uint64_t sublog, const HardState& state) {
   return Take(
-      RecordType::kHardState, group, EncodeHardState(state),
-      [&](const GroupLog& log) { return log.CheckHardState(state); },
-      [&](GroupLog& log, Position) { log.ApplyHardState(state); });
+      RecordType::kHardState, sublog, EncodeHardState(state),
+      [&](const Sublog& log) { return log.CheckHardState(state); },
+      [&](Sublog& log, Position) { log.ApplyHardState(state); });
 }
 
-Result<uint64_t> Journal::TruncateSuffix(uint64_t group, uint64_t from_index) {
+Result<uint64_t> Journal::TruncateSuffix(uint64_t sublog, uint64_t from_index) {
   return Take(
-      RecordType::kTruncateSuffix, group, EncodeTruncateSuffix(from_index),
-      [&](const GroupLog& log) { return log.CheckTruncateSuffix(from_index); },
-      [&](GroupLog& log, Position) { log.ApplyTruncateSuffix(from_index); });
+      RecordType::kTruncateSuffix, sublog, EncodeTruncateSuffix(from_index),
+      [&](const Sublog& log) { return log.CheckTruncateSuffix(from_index); },
+      [&](Sublog& log, Position) { log.ApplyTruncateSuffix(from_index); });
 }
 
-Result<uint64_t> Journal::TruncatePrefix(uint64_t group, IndexTerm start) {
+Result<uint64_t> Journal::TruncatePrefix(uint64_t sublog, IndexTerm start) {
   return Take(
-      RecordType::kTruncatePrefix, group, EncodeIndexTerm(start),
-      [&](const GroupLog& log) { return log.CheckTruncatePrefix(start); },
-      [&](GroupLog& log, Position) { log.ApplyTruncatePrefix(start); });
+      RecordType::kTruncatePrefix, sublog, EncodeIndexTerm(start),
+      [&](const Sublog& log) { return log.CheckTruncatePrefix(start); },
+      [&](Sublog& log, Position) { log.ApplyTruncatePrefix(start); });
 }
 
-Result<uint64_t> Journal::SaveCommitHint(uint64_t group, IndexTerm hint) {
+Result<uint64_t> Journal::SaveCommitHint(uint64_t sublog, IndexTerm hint) {
   return Take(
-      RecordType::kCommitHint, group, EncodeIndexTerm(hint), [](const GroupLog&) { return Status(); },
-      [&](GroupLog& log, Position) { log.ApplyCommitHint(hint); });
+      RecordType::kCommitHint, sublog, EncodeIndexTerm(hint), [](const Sublog&) { return Status(); },
+      [&](Sublog& log, Position) { log.ApplyCommitHint(hint); });
 }
 
 Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch) {
@@ -253,8 +253,8 @@ Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch) {
   if (!parsed.ok()) return parsed.status();
   const BatchHeader& header = parsed.value();
   Result<uint64_t> taken = Take(
-      RecordType::kMovedBatch, header.group, batch, [&](const GroupLog& log) { return log.CheckRepair(header); },
-      [&](GroupLog& log, Position at) { log.ApplyMove(header, at); });
+      RecordType::kMovedBatch, header.sublog, batch, [&](const Sublog& log) { return log.CheckRepair(header); },
+      [&](Sublog& log, Position at) { log.ApplyMove(header, at); });
   if (taken.ok()) ++counters_.repaired;
   return taken;
 }
@@ -264,10 +264,10 @@ std::vector<DamagedRange> Journal::Damage() const {
   return index_.Damage();
 }
 
-Result<ReadPlan> Journal::PlanRead(uint64_t group, uint64_t from_index, size_t max_bytes) const {
+Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes) const {
   const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
-  const GroupLog& log = index_.Find(group);
+  const Sublog& log = index_.Find(sublog);
   if (from_index <= log.log_start().index) {
     return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
                                         std::to_string(log.log_start().index));
@@ -279,13 +279,13 @@ Result<ReadPlan> Journal::PlanRead(uint64_t group, uint64_t from_index, size_t m
       if (log.Unreadable(at)) {
         if (!plan.pieces.empty()) break;
         return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
-                                          std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group) +
+                                          std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog) +
                                           " is damaged here; other scribes have it");
       }
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
       if (!plan.pieces.empty() && plan.bytes + entry.bytes > max_bytes) break;
-      plan.pieces.push_back({group, entry.first_index, entry.segment, entry.offset, entry.bytes});
+      plan.pieces.push_back({sublog, entry.first_index, entry.segment, entry.offset, entry.bytes});
       plan.bytes += entry.bytes;
     }
   }
@@ -295,11 +295,11 @@ Result<ReadPlan> Journal::PlanRead(uint64_t group, uint64_t from_index, size_t m
   return plan;
 }
 
-std::vector<uint64_t> Journal::Groups() const {
+std::vector<uint64_t> Journal::Sublogs() const {
   std::lock_guard lock(mutex_);
-  std::vector<uint64_t> groups;
-  for (const auto& [group, log] : index_.groups()) groups.push_back(group);
-  return groups;
+  std::vector<uint64_t> sublogs;
+  for (const auto& [sublog, log] : index_.sublogs()) sublogs.push_back(sublog);
+  return sublogs;
 }
 
 Status Journal::Close() {
@@ -351,7 +351,7 @@ JournalStats Journal::stats() const {
           volume_.durability_warning,
           write_mode_,
           blocks_in_flight_,
-          segments_->spares(),
+          segments_->free_segments(),
           !shortage.ok(),
           shortage.code(),
           counters_.damaged,

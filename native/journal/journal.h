@@ -1,5 +1,5 @@
-// A durable log in one directory: the logs of all groups of a scribe, in one append-only stream of records. This header
-// is the whole interface of the storage engine, which does not depend on Node. Any thread may make any call.
+// A durable log in one directory: the logs of all sublogs of a scribe, in one append-only stream of records. This
+// header is the whole interface of the storage engine, which does not depend on Node. Any thread may make any call.
 //
 // Appending calls return a ticket number at once. A record is durable when the listener reports its ticket number or a
 // higher one. Reads return only durable bytes with a valid checksum.
@@ -33,7 +33,7 @@ struct FormatOptions {
   uint64_t segment_bytes = kDefaultSegmentBytes;
   bool allow_buffered = false;
   std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
-  uint64_t hard_state_group = 0;
+  uint64_t hard_state_sublog = 0;
   std::optional<HardState> hard_state;
 };
 
@@ -48,7 +48,7 @@ struct OpenOptions {
   uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
-  uint32_t max_spares = 6;              // Maximum number of unneeded segment files to keep for reuse.
+  uint32_t max_free_segments = 6;       // Maximum number of unneeded segment files to keep for reuse.
   uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
   // With kCaller, the journal still uses its own thread if the write mode cannot signal completed writes.
   DrivenBy driven_by = DrivenBy::kThread;
@@ -56,7 +56,7 @@ struct OpenOptions {
 
 struct ReadPlan {
   struct Piece {
-    uint64_t group;
+    uint64_t sublog;
     uint64_t first_index;
     uint32_t segment;
     uint32_t offset;
@@ -74,7 +74,7 @@ struct JournalStats {
   std::string durability_warning;
   WriteMode write_mode;
   uint32_t blocks_in_flight;
-  uint64_t spare_segments;
+  uint64_t free_segments;
   bool no_space;  // True while a lack of disk space, descriptors or memory prevents disk writes.
   Code shortage;  // Why disk writes fail: NO_SPACE (full disk), RESOURCE_EXHAUSTED (no descriptors or memory), or OK.
   uint64_t damaged, repaired, scrubbed_bytes, scrub_passes;
@@ -95,22 +95,22 @@ class Journal {
   // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
   // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
-  // Like FinishAndAppend(), but verifies the checksums. `spare_bytes` more than the batches must fit.
-  Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t spare_bytes);
+  // Verifies the checksums of finished batches and appends them. `headroom_bytes` more than the batches must fit.
+  Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
   // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
   // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
   Status Admit(size_t batches, size_t bytes);
-  Result<uint64_t> SaveHardState(uint64_t group, const HardState& state);
-  Result<uint64_t> TruncateSuffix(uint64_t group, uint64_t from_index);
-  Result<uint64_t> TruncatePrefix(uint64_t group, IndexTerm start);
-  Result<uint64_t> SaveCommitHint(uint64_t group, IndexTerm hint);
+  Result<uint64_t> SaveHardState(uint64_t sublog, const HardState& state);
+  Result<uint64_t> TruncateSuffix(uint64_t sublog, uint64_t from_index);
+  Result<uint64_t> TruncatePrefix(uint64_t sublog, IndexTerm start);
+  Result<uint64_t> SaveCommitHint(uint64_t sublog, IndexTerm hint);
 
   // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION for a copy of another batch.
   Result<uint64_t> Repair(std::span<const uint8_t> batch);
   std::vector<DamagedRange> Damage() const;
 
   // Plans a read of whole batches, from the one with `from_index` on. Only the first batch may exceed `max_bytes`.
-  Result<ReadPlan> PlanRead(uint64_t group, uint64_t from_index, size_t max_bytes) const;
+  Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
@@ -121,11 +121,11 @@ class Journal {
 
   // Holds the journal's mutex while `visit` runs. So `visit` must not call the journal: that would deadlock.
   template <typename Visit>
-  void VisitGroup(uint64_t group, Visit visit) const {
+  void VisitSublog(uint64_t sublog, Visit visit) const {
     std::lock_guard lock(mutex_);
-    visit(index_.Find(group));
+    visit(index_.Find(sublog));
   }
-  std::vector<uint64_t> Groups() const;
+  std::vector<uint64_t> Sublogs() const;
 
   // Changes these two options for later blocks. `blocks_in_flight`: 1 to kMaxBlocksInFlight. Call it where stats() is.
   void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
@@ -158,7 +158,7 @@ class Journal {
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
   template <typename Check, typename Apply>
-  Result<uint64_t> Take(RecordType type, uint64_t group, std::span<const uint8_t> payload, Check check, Apply apply);
+  Result<uint64_t> Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check, Apply apply);
 
   // A batch that compaction has copied to the end of the journal. The old copy is used until the new one is durable.
   struct MovedBatch {
@@ -173,10 +173,10 @@ class Journal {
   bool SettleMoves();
   uint32_t FindWorthwhile() const;
   void FindStragglers();
-  bool ScanForStragglers(uint32_t last, uint64_t* group, uint64_t* index);
+  bool ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
   bool Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged);
-  bool StandsAt(uint64_t group, uint64_t first_index, Position place) const;
+  bool StandsAt(uint64_t sublog, uint64_t first_index, Position place) const;
   Status ReadLocations(const ReadPlan& plan, uint8_t* to);
   struct PieceRead {
     std::string path;
@@ -201,7 +201,7 @@ class Journal {
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
   std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the WITNESS file.
-  std::set<uint64_t> based_;       // Segments that begin with the state of all groups.
+  std::set<uint64_t> based_;       // Segments that begin with the state of all sublogs.
   uint64_t released_;              // Segments below this number are no longer needed.
   std::deque<MovedBatch> moves_;
   std::vector<ReadPlan::Piece> stragglers_;  // Batches that compaction will move. The last one is moved first.

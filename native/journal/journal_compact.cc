@@ -61,8 +61,8 @@ bool Journal::SettleMoves() {
   const Position durable = commit_->durable_end();
   for (; !moves_.empty() && moves_.front().to < durable && settled < kMaxSettled; moves_.pop_front()) {
     const MovedBatch& move = moves_.front();
-    if (StandsAt(move.batch.group, move.batch.first_index, move.from)) {
-      GroupLog& log = *index_.Make(move.batch.group).value();
+    if (StandsAt(move.batch.sublog, move.batch.first_index, move.from)) {
+      Sublog& log = *index_.Make(move.batch.sublog).value();
       log.ApplyMove(move.batch, move.to);
       if (move.damaged) log.MarkDamaged(move.batch.first_index, move.to, move.batch.known_body_crc());
     }
@@ -104,24 +104,24 @@ void Journal::FindStragglers() {
     last = FindWorthwhile();
   }
   if (last == 0) return;
-  uint64_t group = 0;
+  uint64_t sublog = 0;
   uint64_t index = 0;
-  while (ScanForStragglers(last, &group, &index)) std::this_thread::sleep_for(kTurnOfOthers);
+  while (ScanForStragglers(last, &sublog, &index)) std::this_thread::sleep_for(kTurnOfOthers);
   std::sort(stragglers_.begin(), stragglers_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
   if (stragglers_.size() > kMaxStragglers) stragglers_.erase(stragglers_.begin(), stragglers_.end() - kMaxStragglers);
 }
 
 // Finds batches to copy out of old segments before these are deleted. If it returns true, call it again to continue.
-bool Journal::ScanForStragglers(uint32_t last, uint64_t* group, uint64_t* index) {
+bool Journal::ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index) {
   std::lock_guard lock(mutex_);
   size_t scanned = 0;
-  for (auto log = index_.groups().lower_bound(*group); log != index_.groups().end(); ++log, *index = 0) {
+  for (auto log = index_.sublogs().lower_bound(*sublog); log != index_.sublogs().end(); ++log, *index = 0) {
     const std::deque<BatchEntry>& batches = log->second.batches();
     const auto from = std::partition_point(batches.begin(), batches.end(),
                                            [&](const BatchEntry& entry) { return entry.first_index < *index; });
     for (auto at = from; at != batches.end(); ++at) {
       if (++scanned > kMaxScanned) {
-        *group = log->first;
+        *sublog = log->first;
         *index = at->first_index;
         return true;
       }
@@ -139,12 +139,12 @@ bool Journal::ScanForStragglers(uint32_t last, uint64_t* group, uint64_t* index)
 ReadPlan Journal::PlanMoves(bool* damaged) {
   std::lock_guard lock(mutex_);
   const auto stands = [&](const ReadPlan::Piece& piece) {
-    return StandsAt(piece.group, piece.first_index, {piece.segment, piece.offset});
+    return StandsAt(piece.sublog, piece.first_index, {piece.segment, piece.offset});
   };
   while (!stragglers_.empty() && !stands(stragglers_.back())) stragglers_.pop_back();
   ReadPlan plan;
   for (auto next = stragglers_.rbegin(); next != stragglers_.rend() && stands(*next) && !*damaged; ++next) {
-    const GroupLog& log = index_.Find(next->group);
+    const Sublog& log = index_.Find(next->sublog);
     const bool unreadable = log.Unreadable(log.Find(std::max(next->first_index, log.log_start().index + 1)));
     if (!plan.pieces.empty() && (unreadable || plan.bytes + next->bytes > kMaxMovedBytes)) break;
     plan.pieces.push_back(*next);
@@ -158,18 +158,18 @@ ReadPlan Journal::PlanMoves(bool* damaged) {
 bool Journal::Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged) {
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
-  if (!StandsAt(piece.group, piece.first_index, from)) return true;
+  if (!StandsAt(piece.sublog, piece.first_index, from)) return true;
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
-  if (!batch.ok() || !index_.Find(piece.group).CheckMove(batch.value()).ok()) return false;
-  Result<GroupCommit::Appended> appended = commit_->Append(RecordType::kMovedBatch, piece.group, bytes);
+  if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;
+  Result<GroupCommit::Appended> appended = commit_->Append(RecordType::kMovedBatch, piece.sublog, bytes);
   if (!appended.ok()) return false;
   based_.insert(appended.value().payload.segment);
   moves_.push_back({batch.value(), from, appended.value().payload, damaged});
   return true;
 }
 
-bool Journal::StandsAt(uint64_t group, uint64_t first_index, Position place) const {
-  const GroupLog& log = index_.Find(group);
+bool Journal::StandsAt(uint64_t sublog, uint64_t first_index, Position place) const {
+  const Sublog& log = index_.Find(sublog);
   const uint64_t inside = std::max(first_index, log.log_start().index + 1);
   if (inside > log.tail().index) return false;
   const BatchEntry& entry = log.batches()[log.Find(inside)];

@@ -52,12 +52,12 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
       {kMaxAlignment, kMaxBlockBytes, DrivenBy::kNobody, 1, std::make_shared<ImmediateBatching>(), 0},
       {{{1, first.blocks_begin()}, 1, 1, {}}, 0, true, 0}, segments, std::move(queue.value()),
       [&] { return index.EncodeBases(); }, listener, counters);
-  const auto append = [&](RecordType type, uint64_t group, std::span<const uint8_t> payload) -> Status {
-    if (Result<GroupCommit::Appended> appended = commit.Append(type, group, payload); !appended.ok()) {
+  const auto append = [&](RecordType type, uint64_t sublog, std::span<const uint8_t> payload) -> Status {
+    if (Result<GroupCommit::Appended> appended = commit.Append(type, sublog, payload); !appended.ok()) {
       return appended.status();
     }
     // Update `index` only after Append(), which may save `index` too: a record already in it would be saved twice.
-    const Record record{type, group, 0, payload, 0};
+    const Record record{type, sublog, 0, payload, 0};
     if (Status status = index.Replay(record, {}); !status.ok()) return status;
     commit.Drive(true);
     // Return an I/O error, not "journal failed": the caller is creating a journal and has not opened one.
@@ -66,12 +66,12 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
   };
   if (options.hard_state) {
     const auto payload = EncodeHardState(*options.hard_state);
-    if (Status status = append(RecordType::kHardState, options.hard_state_group, payload); !status.ok()) return status;
+    if (Status status = append(RecordType::kHardState, options.hard_state_sublog, payload); !status.ok()) return status;
   }
   for (const std::vector<uint8_t>& bytes : options.genesis) {
     Result<BatchHeader> batch = ParseBatch(bytes);
     if (!batch.ok()) return batch.status();
-    if (Status status = append(RecordType::kBatch, batch.value().group, bytes); !status.ok()) return status;
+    if (Status status = append(RecordType::kBatch, batch.value().sublog, bytes); !status.ok()) return status;
   }
   Status status = commit.Close();
   return status.code() == Code::kJournalFailed ? status.As(Code::kIoError) : status;

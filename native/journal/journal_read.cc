@@ -15,7 +15,7 @@ constexpr uint32_t kKeptBufferBytes = 512 << 10;
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
   Result<BatchHeader> batch = ParseBatch(bytes);
   if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
-  if (batch.value().group != piece.group || batch.value().first_index != piece.first_index) {
+  if (batch.value().sublog != piece.sublog || batch.value().first_index != piece.first_index) {
     return Status::At(Code::kCorrupt, path, piece.offset, "another batch stands where this one was stored");
   }
   return Status();
@@ -47,7 +47,7 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
 Status Journal::PlanAgain(ReadPlan* plan) const {
   std::lock_guard lock(mutex_);
   for (ReadPlan::Piece& piece : plan->pieces) {
-    const GroupLog& log = index_.Find(piece.group);
+    const Sublog& log = index_.Find(piece.sublog);
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
     if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole()) {
@@ -123,7 +123,7 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   if (status.ok()) return status;
   std::optional<uint32_t> body_crc;
   Result<BatchHeader> header = ParseBatchHeader(stored);
-  if (header.ok() && header.value().bytes() == piece.bytes && header.value().group == piece.group &&
+  if (header.ok() && header.value().bytes() == piece.bytes && header.value().sublog == piece.sublog &&
       header.value().first_index == piece.first_index) {
     body_crc = header.value().known_body_crc();
   }
@@ -136,17 +136,17 @@ Status Journal::ReadRemains(const ReadPlan::Piece& piece, uint8_t* to) {
   if (Result<PieceRead> read = ReadPiece(piece, to); !read.ok()) return read.status();
   const std::span<uint8_t> remains(to, piece.bytes);
   std::lock_guard lock(mutex_);
-  if (StandsAt(piece.group, piece.first_index, {piece.segment, piece.offset})) {
-    WriteLostHeader(index_.Find(piece.group).Recall(piece.group, piece.first_index), remains);
+  if (StandsAt(piece.sublog, piece.first_index, {piece.segment, piece.offset})) {
+    WriteLostHeader(index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index), remains);
   }
   return Status();
 }
 
 void Journal::NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc) {
-  DamagedRange range{piece.group, piece.first_index, 0, {piece.segment, piece.offset}};
+  DamagedRange range{piece.sublog, piece.first_index, 0, {piece.segment, piece.offset}};
   {
     std::lock_guard lock(mutex_);
-    Result<GroupLog*> log = index_.Make(piece.group);
+    Result<Sublog*> log = index_.Make(piece.sublog);
     if (!log.ok() || !log.value()->MarkDamaged(piece.first_index, range.at, body_crc)) return;
     const uint64_t inside = std::max(piece.first_index, log.value()->log_start().index + 1);
     range.to = log.value()->LastIndexOf(log.value()->Find(inside));

@@ -1,5 +1,5 @@
 // Deletes old segments that no log needs. First, a release record names the oldest segment to keep, which begins with
-// the state of all Raft groups. Older segments are deleted only when this record and all earlier ones are durable.
+// the state of all sublogs. Older segments are deleted only when this record and all earlier ones are durable.
 #include "journal/journal.h"
 
 namespace scriptorium {

@@ -42,12 +42,12 @@ void Scrubber::Stop() {
 }
 
 size_t Scrubber::Step() {
-  if (groups_.empty()) groups_ = journal_.Groups();
+  if (sublogs_.empty()) sublogs_ = journal_.Sublogs();
   while (FindNext()) {
-    Result<ReadPlan> plan = journal_.PlanRead(groups_[group_], index_, kStepBytes);
+    Result<ReadPlan> plan = journal_.PlanRead(sublogs_[sublog_], index_, kStepBytes);
     if (!plan.ok()) {
-      // The next batches of this Raft group were just truncated or are not durable yet. Go on with the next group.
-      NextGroup();
+      // The next batches of this sublog were just truncated or are not durable yet. Go on with the next sublog.
+      NextSublog();
       continue;
     }
     disk_bytes_ = Shorten(&plan.value(), kStepBytes);
@@ -59,27 +59,27 @@ size_t Scrubber::Step() {
       const size_t last = read.pieces.back().bytes;
       index_ = ParseBatchHeader(std::span(bytes_).last(last)).value().last_index() + 1;
     } else if (counters_.damaged == known) {
-      // The read failed, but not because of damage. Leave the rest of this Raft group's log to the next scrub.
-      NextGroup();
+      // The read failed, but not because of damage. Leave the rest of this sublog's log to the next scrub.
+      NextSublog();
     }
     counters_.scrubbed_bytes += read.bytes;
     return read.bytes;
   }
   ++counters_.scrub_passes;
-  groups_.clear();
-  group_ = 0;
+  sublogs_.clear();
+  sublog_ = 0;
   return 0;
 }
 
-void Scrubber::NextGroup() {
-  ++group_;
+void Scrubber::NextSublog() {
+  ++sublog_;
   index_ = 0;
 }
 
 bool Scrubber::FindNext() {
-  for (; group_ < groups_.size(); NextGroup()) {
+  for (; sublog_ < sublogs_.size(); NextSublog()) {
     bool found = false;
-    journal_.VisitGroup(groups_[group_], [&](const GroupLog& log) {
+    journal_.VisitSublog(sublogs_[sublog_], [&](const Sublog& log) {
       index_ = std::max(index_, log.log_start().index + 1);
       if (index_ > log.tail().index) return;
       size_t at = log.Find(index_);

@@ -27,7 +27,7 @@ class Scrubber {
 
  private:
   bool FindNext();
-  void NextGroup();
+  void NextSublog();
   void Run();
   bool Wait(std::chrono::nanoseconds time);
 
@@ -39,9 +39,9 @@ class Scrubber {
 
   Journal& journal_;
   Counters& counters_;
-  std::vector<uint64_t> groups_;  // All Raft groups in the journal. Their logs are checked one by one.
-  size_t group_ = 0;              // Position in groups_ of the group being read.
-  uint64_t index_ = 0;            // Next log index to read in this group.
+  std::vector<uint64_t> sublogs_;  // All sublogs in the journal. Their logs are checked one by one.
+  size_t sublog_ = 0;              // Position in sublogs_ of the sublog being read.
+  uint64_t index_ = 0;             // Next log index to read in this sublog.
   std::vector<uint8_t> bytes_;
   size_t disk_bytes_ = 0;  // What the last step has read, with what lies between its batches.
 

@@ -3,8 +3,8 @@
 #include <chrono>
 #include <thread>
 
+#include "format/free_segment.h"
 #include "format/segment.h"
-#include "format/spare.h"
 
 namespace scriptorium {
 namespace {
@@ -13,7 +13,7 @@ constexpr int kPolls = 20;
 constexpr std::chrono::milliseconds kBetweenPolls{5};
 
 bool HoldsBlocks(const std::string& name) {
-  return ParseSegmentName(name) || ParseSpareName(name) || name == kPrepareName;
+  return ParseSegmentName(name) || ParseFreeSegmentName(name) || name == kPrepareName;
 }
 
 }  // namespace

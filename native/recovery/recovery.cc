@@ -81,11 +81,11 @@ class Recovery {
   bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
 };
 
-// Finds the first segment to read. This is segment 1, or else the oldest one that begins with the state of all groups.
+// Finds the first segment to read. This is segment 1, or else the oldest one that begins with the state of all sublogs.
 Status Recovery::FindStart() {
   const std::vector<uint64_t>& numbers = set_.numbers();
   result_.report.segments = numbers.size();
-  result_.spares = set_.spares();
+  result_.free_segments = set_.free_segments();
   result_.dead = set_.left_over();
   start_ = numbers.front();
   for (const uint64_t number : numbers) {
@@ -269,7 +269,7 @@ void Recovery::MarkDamaged(size_t at, const ProvenBlock& proven) {
   const auto number = static_cast<uint32_t>(segments_[at].header.number);
   for (const uint32_t offset : proven.damaged) {
     const BatchHeader batch = ParseBatchHeader(std::span(proven.bytes).subspan(offset)).value();
-    result_.index.Make(batch.group)
+    result_.index.Make(batch.sublog)
         .value()
         ->MarkDamaged(batch.first_index, {number, proven.header.offset + offset}, batch.known_body_crc());
   }
@@ -300,12 +300,12 @@ Status Recovery::CheckComplete() {
   if (result_.released > set_.numbers().back()) {
     return Status(Code::kCorrupt, directory_ + ": a release record says that no segment is needed");
   }
-  for (const auto& [group, log] : result_.index.groups()) {
+  for (const auto& [sublog, log] : result_.index.sublogs()) {
     for (size_t at = 0; at < log.batches().size(); ++at) {
       if (!log.batches()[at].hole()) continue;
       return Status(Code::kCorrupt, directory_ + ": no segment has index " +
                                         std::to_string(log.batches()[at].first_index) + " to " +
-                                        std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group));
+                                        std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog));
     }
   }
   return Status();

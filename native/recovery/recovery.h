@@ -19,7 +19,7 @@
 //              refuses the directory.
 // An invalid block is read again before it is judged, because one bad read proves nothing.
 //
-// Full segments. A segment begins with the state of every Raft group in the journal at that time (the base). A full
+// Full segments. A segment begins with the state of every sublog in the journal at that time (the base). A full
 // segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
 //
 // Deleted segments. Compaction copies the needed entries of old segments to the end of the journal. The base of the
@@ -84,12 +84,12 @@ struct Recovered {
   std::vector<SegmentHeader> segments;    // All segments that are in use, in order and without gaps.
   Position resume;                        // Position of the next block to write. Its segment may not exist yet.
   SegmentProgress progress;               // State of the segment that gets the next block.
-  std::vector<uint64_t> based;            // Segments that begin with the state of all groups.
+  std::vector<uint64_t> based;            // Segments that begin with the state of all sublogs.
   std::optional<uint64_t> witnessed;      // Last block that the WITNESS file calls durable.
   uint64_t released = 0;                  // Segments below this number are no longer needed.
   std::vector<Trailer> missing_trailers;  // Trailers that full segments lack. The journal writes them later.
   std::vector<uint64_t> dead;             // Numbers of old segments that are no longer needed.
-  std::vector<uint64_t> spares;           // Numbers of spare files, which can become new segments.
+  std::vector<uint64_t> free_segments;    // Numbers of free segments, which can become new segments.
   uint32_t previous_crc = 0;
   uint64_t next_ordinal = 1;
 };

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "format/spare.h"
+#include "format/free_segment.h"
 #include "recovery/segment_scanner.h"
 
 namespace scriptorium {
@@ -12,9 +12,9 @@ Status SegmentSet::List() {
   if (!names.ok()) return names.status();
   numbers_ = SegmentNumbers(names.value());
   for (const std::string& name : names.value()) {
-    if (const auto number = ParseSpareName(name)) spares_.push_back(*number);
+    if (const auto number = ParseFreeSegmentName(name)) free_segments_.push_back(*number);
   }
-  std::sort(spares_.begin(), spares_.end());
+  std::sort(free_segments_.begin(), free_segments_.end());
   if (numbers_.empty()) return Status(Code::kCorrupt, PathOf(1) + ": this segment is missing");
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
     return Status(Code::kCorrupt, directory_ + ": a segment number that cannot be");

@@ -28,7 +28,7 @@ class SegmentSet {
   // Segments before a gap in the numbers are unused. Of 1, 2, 5 and 6, numbers() has 5 and 6, left_over() has 1 and 2.
   const std::vector<uint64_t>& numbers() const { return numbers_; }
   const std::vector<uint64_t>& left_over() const { return left_over_; }
-  const std::vector<uint64_t>& spares() const { return spares_; }
+  const std::vector<uint64_t>& free_segments() const { return free_segments_; }
   // Opens a segment file. Returns none if it is the newest and empty: then it counts as missing and is replaced (S17).
   Result<OpenedSegment> Open(uint64_t number) const;
   Result<std::optional<BlockHeader>> FirstBlockOf(uint64_t number, uint32_t alignment) const;
@@ -41,7 +41,7 @@ class SegmentSet {
   bool direct_;
   std::vector<uint64_t> numbers_;
   std::vector<uint64_t> left_over_;
-  std::vector<uint64_t> spares_;
+  std::vector<uint64_t> free_segments_;
 };
 
 }  // namespace scriptorium

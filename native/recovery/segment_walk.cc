@@ -22,7 +22,7 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
     if (record.payload.size() != kReleaseBytes) return Status(Code::kCorrupt, "a release has the wrong length");
     released_ = std::max(released_, Load<uint64_t>(record.payload.data()));
   }
-  progress_.footer.Note(record.type, record.group, record.payload, block.offset + record.offset);
+  progress_.footer.Note(record.type, record.sublog, record.payload, block.offset + record.offset);
   return Status();
 }
 
@@ -31,18 +31,18 @@ Status SegmentWalk::TakeBase(const Record& record, LogIndex* index) {
   if (base_ == Base::kNone) {
     Result<BaseHead> head = DecodeBaseHead(record.payload);
     if (!head.ok()) return head.status();
-    if (head.value().groups != index->CountBases()) {
-      return Status(Code::kCorrupt, "the base has not as many groups as the records before it came to");
+    if (head.value().sublogs != index->CountBases()) {
+      return Status(Code::kCorrupt, "the base has not as many sublogs as the records before it came to");
     }
-    base_groups_left_ = head.value().groups;
+    base_sublogs_left_ = head.value().sublogs;
     base_ = Base::kPart;
   } else {
-    Result<GroupBase> base = DecodeGroupBase(record.payload);
+    Result<SublogBase> base = DecodeSublogBase(record.payload);
     if (!base.ok()) return base.status();
-    if (Status status = index->ReplayBase(record.group, base.value(), false); !status.ok()) return status;
-    --base_groups_left_;
+    if (Status status = index->ReplayBase(record.sublog, base.value(), false); !status.ok()) return status;
+    --base_sublogs_left_;
   }
-  if (base_groups_left_ == 0) base_ = Base::kWhole;
+  if (base_sublogs_left_ == 0) base_ = Base::kWhole;
   return Status();
 }
 
@@ -98,14 +98,14 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
       }
       --left;
       if (!head) {
-        Result<GroupBase> base = DecodeGroupBase(record.payload);
-        return base.ok() ? index->ReplayBase(record.group, base.value(), true) : base.status();
+        Result<SublogBase> base = DecodeSublogBase(record.payload);
+        return base.ok() ? index->ReplayBase(record.sublog, base.value(), true) : base.status();
       }
       head = false;
       Result<BaseHead> read = DecodeBaseHead(record.payload);
       if (!read.ok()) return read.status();
-      if (read.value().groups > kMaxGroups) return Status(Code::kCorrupt, "more groups than there can be");
-      left = read.value().groups;
+      if (read.value().sublogs > kMaxSublogs) return Status(Code::kCorrupt, "more sublogs than there can be");
+      left = read.value().sublogs;
       return Status();
     });
     if (!walked.ok()) return none;

@@ -1,5 +1,6 @@
-// Checks the records of one segment and applies them to the index. The segment must start with the state of all groups,
-// as it was after all earlier records. Other records follow, then possibly a footer that lists exactly these records.
+// Checks the records of one segment and applies them to the index. The segment must start with the state of all
+// sublogs, as it was after all earlier records. Other records follow, then possibly a footer that lists exactly these
+// records.
 #ifndef SCRIPTORIUM_SEGMENT_WALK_H_
 #define SCRIPTORIUM_SEGMENT_WALK_H_
 
@@ -39,7 +40,7 @@ class SegmentWalk {
   SegmentHeader header_;
   SegmentProgress progress_;
   Base base_ = Base::kNone;
-  uint64_t base_groups_left_ = 0;
+  uint64_t base_sublogs_left_ = 0;
   uint64_t released_ = 0;
   std::vector<std::vector<uint8_t>> footer_;
   uint32_t footer_offset_ = 0;
@@ -47,7 +48,7 @@ class SegmentWalk {
   BlockHeader last_;
 };
 
-// Loads the state of all groups from a segment's start into an empty index. Returns nothing if this state is invalid.
+// Loads the state of all sublogs from a segment's start into an empty index. Returns nothing if this state is invalid.
 class SegmentScanner;
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index);
 

@@ -14,8 +14,8 @@ using namespace scriptorium::test;
 
 namespace {
 
-GroupBase SomeBase() {
-  GroupBase base;
+SublogBase SomeBase() {
+  SublogBase base;
   base.log_start = {10, 2};
   base.tail = {(uint64_t{1} << 53) - 2, 9};
   base.commit_hint = {77, 3};
@@ -36,7 +36,7 @@ SegmentHeader SomeHeader() {
 
 struct Told {
   RecordType type;
-  uint64_t ordinal, group, term, first_index, count, bytes;
+  uint64_t ordinal, sublog, term, first_index, count, bytes;
   uint32_t offset;
   Bytes payload;
   bool operator==(const Told&) const = default;
@@ -47,7 +47,7 @@ Result<std::vector<Told>> ReadAll(const std::vector<Bytes>& payloads, FooterRead
   for (const Bytes& payload : payloads) {
     Status status = reader->Read(payload, [&](const FooterEntry& entry) {
       const bool batch = entry.payload.empty() && entry.batch.count > 0;
-      told.push_back({entry.type, entry.ordinal, entry.group, entry.batch.term, entry.batch.first_index,
+      told.push_back({entry.type, entry.ordinal, entry.sublog, entry.batch.term, entry.batch.first_index,
                       entry.batch.count, batch ? entry.batch.bytes() : 0, entry.offset,
                       Bytes(entry.payload.begin(), entry.payload.end())});
       return Status();
@@ -103,14 +103,14 @@ TEST("a number takes as few bytes as it needs, has one spelling, and is never re
   }
 }
 
-TEST("S51: a group's base comes back as it was, up to the largest index, and cut or possible bytes only") {
-  const GroupBase base = SomeBase();
-  const Bytes bytes = EncodeGroupBase(base);
-  Result<GroupBase> decoded = DecodeGroupBase(bytes);
+TEST("S51: a sublog's base comes back as it was, up to the largest index, and cut or possible bytes only") {
+  const SublogBase base = SomeBase();
+  const Bytes bytes = EncodeSublogBase(base);
+  Result<SublogBase> decoded = DecodeSublogBase(bytes);
   CHECK_OK(decoded.status());
   CHECK(decoded.value() == base);
   for (size_t cut = 0; cut < bytes.size(); ++cut) {
-    CHECK_CODE(DecodeGroupBase(std::span<const uint8_t>(bytes).first(cut)).status(), Code::kCorrupt);
+    CHECK_CODE(DecodeSublogBase(std::span<const uint8_t>(bytes).first(cut)).status(), Code::kCorrupt);
   }
   // Whatever is decoded can be encoded to the same bytes: nothing else was let through.
   uint64_t random = 1;
@@ -119,38 +119,38 @@ TEST("S51: a group's base comes back as it was, up to the largest index, and cut
     for (int change = 0; change < 1 + sample % 3; ++change) {
       changed[NextRandom(&random) % changed.size()] = static_cast<uint8_t>(NextRandom(&random));
     }
-    Result<GroupBase> read = DecodeGroupBase(changed);
-    if (read.ok()) CHECK(EncodeGroupBase(read.value()) == changed);
+    Result<SublogBase> read = DecodeSublogBase(changed);
+    if (read.ok()) CHECK(EncodeSublogBase(read.value()) == changed);
   }
   // A count beyond what the bytes can hold is refused before anything is made for it.
-  Bytes huge = EncodeGroupBase(GroupBase());
+  Bytes huge = EncodeSublogBase(SublogBase());
   huge.resize(huge.size() - 2);
   PutVarint(&huge, uint64_t{1} << 60);
   huge.push_back(0);
-  CHECK_CODE(DecodeGroupBase(huge).status(), Code::kCorrupt);
+  CHECK_CODE(DecodeSublogBase(huge).status(), Code::kCorrupt);
 }
 
 TEST("a base that no sequence of records can lead to is refused") {
-  const auto refused = [](void (*change)(GroupBase*)) {
-    GroupBase base = SomeBase();
+  const auto refused = [](void (*change)(SublogBase*)) {
+    SublogBase base = SomeBase();
     change(&base);
-    CHECK_CODE(DecodeGroupBase(EncodeGroupBase(base)).status(), Code::kCorrupt);
+    CHECK_CODE(DecodeSublogBase(EncodeSublogBase(base)).status(), Code::kCorrupt);
   };
-  refused([](GroupBase* base) { base->log_start.index = uint64_t{1} << 53; });
-  refused([](GroupBase* base) { base->tail.term = 8; });
-  refused([](GroupBase* base) { base->tail = base->log_start; });
-  refused([](GroupBase* base) { base->term_runs.clear(); });
-  refused([](GroupBase* base) { base->term_runs[0].first_index = 12; });
-  refused([](GroupBase* base) { base->term_runs[0].term = 1; });
-  refused([](GroupBase* base) { base->configurations = {12, 12}; });
-  refused([](GroupBase* base) { base->configurations.back() = base->tail.index + 1; });
+  refused([](SublogBase* base) { base->log_start.index = uint64_t{1} << 53; });
+  refused([](SublogBase* base) { base->tail.term = 8; });
+  refused([](SublogBase* base) { base->tail = base->log_start; });
+  refused([](SublogBase* base) { base->term_runs.clear(); });
+  refused([](SublogBase* base) { base->term_runs[0].first_index = 12; });
+  refused([](SublogBase* base) { base->term_runs[0].term = 1; });
+  refused([](SublogBase* base) { base->configurations = {12, 12}; });
+  refused([](SublogBase* base) { base->configurations.back() = base->tail.index + 1; });
 }
 
 TEST("a base gives the same state as the records it stands for, and holes where the batches were") {
   LogIndex index;
-  Result<GroupLog*> made = index.Make(3);
+  Result<Sublog*> made = index.Make(3);
   CHECK_OK(made.status());
-  GroupLog& log = *made.value();
+  Sublog& log = *made.value();
   for (uint64_t first = 1; first <= 9; first += 2) {
     log.ApplyAppend(ParseBatch(MakeBatch(3, first < 5 ? 1 : 2, first, 2, 10)).value(),
                     {1, static_cast<uint32_t>(first * 1000)});
@@ -160,7 +160,7 @@ TEST("a base gives the same state as the records it stands for, and holes where 
   CHECK_OK(other.ReplayBase(3, log.Base(), true));
   CHECK_CODE(other.ReplayBase(3, SomeBase(), true), Code::kCorrupt);
   CHECK_CODE(other.ReplayBase(3, SomeBase(), false), Code::kCorrupt);
-  GroupLog& copy = *other.Make(3).value();
+  Sublog& copy = *other.Make(3).value();
   CHECK(copy.Base() == log.Base());
   CHECK_EQUAL(copy.batches().size(), 1U);
   CHECK(copy.batches()[0].hole());
@@ -185,11 +185,11 @@ TEST("a base gives the same state as the records it stands for, and holes where 
 }
 
 TEST("a hole is cut from both ends like what stood there, and keeps the rest") {
-  GroupBase base;
+  SublogBase base;
   base.tail = {100, 1};
   base.term_runs = {{1, 1}};
   base.configurations = {7, 60};
-  GroupLog log;
+  Sublog log;
   log.Adopt(base);
   CHECK_OK(log.CheckTruncateSuffix(51));
   log.ApplyTruncateSuffix(51);

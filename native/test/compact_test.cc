@@ -48,21 +48,21 @@ struct Fixture {
     CHECK_OK(journal->TruncatePrefix(0, {busy, 1}).status());
     Finish();
   }
-  static Bytes Quiet(uint64_t group) { return MakeBatch(group, 1, 1, 2, 40); }
-  ReadPlan::Piece PlaceOf(uint64_t group) {
+  static Bytes Quiet(uint64_t sublog) { return MakeBatch(sublog, 1, 1, 2, 40); }
+  ReadPlan::Piece PlaceOf(uint64_t sublog) {
     ReadPlan::Piece piece{};
-    journal->VisitGroup(group, [&](const GroupLog& log) {
+    journal->VisitSublog(sublog, [&](const Sublog& log) {
       const BatchEntry& entry = log.batches().at(0);
-      piece = {group, 1, entry.segment, entry.offset, entry.bytes};
+      piece = {sublog, 1, entry.segment, entry.offset, entry.bytes};
     });
     return piece;
   }
-  Status Read(uint64_t group) {
-    Result<ReadPlan> plan = journal->PlanRead(group, 1, SIZE_MAX);
+  Status Read(uint64_t sublog) {
+    Result<ReadPlan> plan = journal->PlanRead(sublog, 1, SIZE_MAX);
     if (!plan.ok()) return plan.status();
     Bytes bytes(plan.value().bytes);
     Status status = journal->Read(plan.value(), bytes.data());
-    if (status.ok()) CHECK(bytes == Quiet(group));
+    if (status.ok()) CHECK(bytes == Quiet(sublog));
     return status;
   }
 
@@ -92,7 +92,7 @@ TEST("S46: one quiet batch in each segment keeps none of them, and a journal tha
     CHECK_EQUAL(Describe(*logs.journal), holds);
     CHECK(logs.journal->stats().segments <= 3);
   }
-  for (uint64_t group = 1; group <= logs.quiet; ++group) CHECK_OK(logs.Read(group));
+  for (uint64_t sublog = 1; sublog <= logs.quiet; ++sublog) CHECK_OK(logs.Read(sublog));
 }
 
 TEST("S46: batches are moved only from where little else is wanted, and only once") {
@@ -133,17 +133,17 @@ TEST("S46 S53: a batch that rotted keeps no segments either; it stays damaged wh
   CHECK(logs.journal->stats().segments <= 3);
   CHECK_EQUAL(logs.listener.damage.size(), 2U);
   for (int round = 0; round < 2; ++round) {
-    for (const uint64_t group : kDamaged) CHECK_CODE(logs.Read(group), Code::kCorrupt);
+    for (const uint64_t sublog : kDamaged) CHECK_CODE(logs.Read(sublog), Code::kCorrupt);
     CHECK_EQUAL(logs.journal->Damage().size(), 2U);
     CHECK_OK(logs.Read(3));
     logs.Reopen();
   }
-  for (const uint64_t group : kDamaged) {
-    CHECK_CODE(logs.Read(group), Code::kCorrupt);
-    CHECK_OK(logs.journal->Repair(Fixture::Quiet(group)).status());
+  for (const uint64_t sublog : kDamaged) {
+    CHECK_CODE(logs.Read(sublog), Code::kCorrupt);
+    CHECK_OK(logs.journal->Repair(Fixture::Quiet(sublog)).status());
     logs.Finish();
-    CHECK_OK(logs.Read(group));
+    CHECK_OK(logs.Read(sublog));
   }
   logs.Reopen();
-  for (uint64_t group = 1; group <= logs.quiet; ++group) CHECK_OK(logs.Read(group));
+  for (uint64_t sublog = 1; sublog <= logs.quiet; ++sublog) CHECK_OK(logs.Read(sublog));
 }

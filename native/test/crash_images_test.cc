@@ -101,11 +101,11 @@ class Enumeration {
     std::string holds = Describe(journal);
     history.Check(now, holds);
     ticker.history.Formatted(0, holds);
-    for (const uint64_t group : {uint64_t{0}, uint64_t{7}}) {
+    for (const uint64_t sublog : {uint64_t{0}, uint64_t{7}}) {
       IndexTerm tail;
-      journal.VisitGroup(group, [&](const GroupLog& log) { tail = log.tail(); });
+      journal.VisitSublog(sublog, [&](const Sublog& log) { tail = log.tail(); });
       const uint64_t at = clock();
-      Result<uint64_t> ticket = journal.Append(MakeBatch(group, tail.term + 1, tail.index + 1, 1, 3000));
+      Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, tail.term + 1, tail.index + 1, 1, 3000));
       CHECK_OK(ticket.status());
       // What it holds with this record can be asked only when the record is durable, and that is told before.
       while (journal.Drive(true)) continue;

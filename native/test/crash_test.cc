@@ -32,7 +32,7 @@ uint64_t CountOperations(WriteMode mode) {
   Workload workload(disk, WorkloadOptions{.mode = mode});
   CHECK_OK(workload.Run());
   // The life went through all stages of a segment's: the quiet batch was moved out of the first one, which was let go.
-  workload.journal()->VisitGroup(9, [](const GroupLog& log) { CHECK(log.batches().at(0).segment > 1); });
+  workload.journal()->VisitSublog(9, [](const Sublog& log) { CHECK(log.batches().at(0).segment > 1); });
   const std::vector<std::string> paths = disk.Paths();
   CHECK(std::find(paths.begin(), paths.end(), JoinPath(kDirectory, SegmentName(1))) == paths.end());
   return disk.operations();

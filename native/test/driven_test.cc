@@ -13,7 +13,7 @@ TEST("S37 S38: in every write mode, many threads append over several segments, a
     for (const DrivenBy driven_by : {DrivenBy::kThread, DrivenBy::kCaller}) {
       const Scratch scratch;
       FormatScratch(scratch);
-      constexpr uint64_t kGroups = 3;
+      constexpr uint64_t kSublogs = 3;
       constexpr uint64_t kBatches = 300;
       std::string before;
       {
@@ -26,17 +26,17 @@ TEST("S37 S38: in every write mode, many threads append over several segments, a
         CHECK_EQUAL(journal.event_descriptor() >= 0, mode == WriteMode::kRing && driven_by == DrivenBy::kCaller);
         std::atomic<uint64_t> last{0};
         std::vector<std::thread> appenders;
-        for (uint64_t group = 0; group < kGroups; ++group) {
-          appenders.emplace_back([&, group] {
+        for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+          appenders.emplace_back([&, sublog] {
             for (uint64_t index = 1; index <= kBatches; ++index) {
-              Result<uint64_t> ticket = journal.Append(MakeBatch(group, 1, index, 1, 40 + 97 * (index % 60)));
+              Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, 1, index, 1, 40 + 97 * (index % 60)));
               CHECK_OK(ticket.status());
               uint64_t seen = last;
               while (seen < ticket.value() && !last.compare_exchange_weak(seen, ticket.value())) continue;
             }
           });
         }
-        DriveUntil(journal, durable, kGroups * kBatches);
+        DriveUntil(journal, durable, kSublogs * kBatches);
         for (std::thread& appender : appenders) appender.join();
         DriveUntil(journal, durable, last);
         before = Describe(journal);

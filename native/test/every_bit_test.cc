@@ -31,7 +31,7 @@ void Judge(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verd
   }
   Journal& journal = *opened.value();
   uint64_t tail = 0;
-  journal.VisitGroup(0, [&](const GroupLog& log) { tail = log.tail().index; });
+  journal.VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
   if (tail < batches) {
     CHECK(!sealed);
     CHECK_EQUAL(tail, batches - 1);

@@ -26,7 +26,7 @@ std::vector<Setting> Settings() {
 
 uint64_t TailOf(const Journal& journal) {
   uint64_t tail = 0;
-  journal.VisitGroup(0, [&](const GroupLog& log) { tail = log.tail().index; });
+  journal.VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
   return tail;
 }
 

@@ -46,12 +46,12 @@ std::unique_ptr<FaultFileSystem> Build() {
   CHECK_OK(journal.TruncatePrefix(9, {2, 2}).status());
   CHECK_OK(journal.TruncatePrefix(0, {6, 3}).status());
   CHECK(journal.Drive(true));
-  CHECK_EQUAL(journal.stats().spare_segments, 1U);
+  CHECK_EQUAL(journal.stats().free_segments, 1U);
   CHECK_OK(journal.Append(MakeBatch(0, 3, 9, 1, 30000)).status());
   CHECK(journal.Drive(true));
   CHECK_OK(journal.Append(MakeBatch(0, 3, 10, 1, 30000)).status());
   CHECK_OK(journal.Close());
-  CHECK_EQUAL(journal.stats().spare_segments, 0U);
+  CHECK_EQUAL(journal.stats().free_segments, 0U);
   return disk.AfterRestart();
 }
 

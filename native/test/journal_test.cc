@@ -51,7 +51,7 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
   FormatOptions format = TinyFormat();
   format.segment_bytes = 1 << 20;
   CHECK_OK(Journal::Format(disk, format));
-  constexpr uint64_t kGroups = 4;
+  constexpr uint64_t kSublogs = 4;
   constexpr uint64_t kBatches = 200;
   {
     Waiter waiter;
@@ -62,15 +62,15 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
     CHECK_OK(reads.Start());
     std::atomic<uint64_t> answered{0};
     std::vector<std::thread> appenders;
-    for (uint64_t group = 0; group < kGroups; ++group) {
-      appenders.emplace_back([&, group] {
+    for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+      appenders.emplace_back([&, sublog] {
         std::vector<Bytes> answers(kBatches);
         for (uint64_t index = 1; index <= kBatches; ++index) {
-          Result<uint64_t> ticket = journal.Append(MakeBatch(group, 1, index, 1, 100 + 13 * (index % 50)));
+          Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, 1, index, 1, 100 + 13 * (index % 50)));
           CHECK_OK(ticket.status());
           if (index % 5 == 0) {
             CHECK(waiter.WaitFor(ticket.value()));
-            Result<ReadPlan> plan = journal.PlanRead(group, index, 1);
+            Result<ReadPlan> plan = journal.PlanRead(sublog, index, 1);
             CHECK_OK(plan.status());
             answers[index - 1].resize(plan.value().bytes);
             reads.Submit(plan.value(), answers[index - 1].data(), [&answered](const Status& status) {
@@ -79,13 +79,13 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
             });
           }
         }
-        while (answered < kGroups * kBatches / 5) std::this_thread::yield();
+        while (answered < kSublogs * kBatches / 5) std::this_thread::yield();
       });
     }
     for (std::thread& appender : appenders) appender.join();
     reads.Stop();
     CHECK_OK(journal.Close());
-    CHECK(journal.stats().records >= kGroups * kBatches);
+    CHECK(journal.stats().records >= kSublogs * kBatches);
     CHECK_CODE(journal.Append(MakeBatch(0, 1, kBatches + 1, 1, 100)).status(), Code::kClosed);
   }
   const auto after = disk.AfterCrash(Survival::kNothing, 1);
@@ -93,8 +93,8 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
   Result<std::unique_ptr<Journal>> journal = Journal::Open(*after, TinyOpen(), recorder);
   CHECK_OK(journal.status());
   CHECK(journal.value()->report().sealed);
-  for (uint64_t group = 0; group < kGroups; ++group) {
-    journal.value()->VisitGroup(group, [](const GroupLog& log) { CHECK_EQUAL(log.tail().index, kBatches); });
+  for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+    journal.value()->VisitSublog(sublog, [](const Sublog& log) { CHECK_EQUAL(log.tail().index, kBatches); });
   }
 }
 
@@ -160,7 +160,7 @@ TEST("S31: a disk that asks for 16 KiB alignment gets it, and a directory moved 
     CHECK_EQUAL(journal.value()->stats().alignment, 16384U);
     CHECK_OK(journal.value()->Append(MakeBatch(0, 1, index, 1, 5000)).status());
     CHECK_OK(journal.value()->Close());
-    journal.value()->VisitGroup(0, [&](const GroupLog& log) { CHECK_EQUAL(log.tail().index, index); });
+    journal.value()->VisitSublog(0, [&](const Sublog& log) { CHECK_EQUAL(log.tail().index, index); });
   }
 }
 
@@ -186,7 +186,7 @@ TEST("S49: with threads of its own, a journal lets go of segments and moves stra
   });
   const auto quiet_segment = [&] {
     uint32_t segment = 0;
-    journal.VisitGroup(9, [&](const GroupLog& log) { segment = log.batches().at(0).segment; });
+    journal.VisitSublog(9, [&](const Sublog& log) { segment = log.batches().at(0).segment; });
     return segment;
   };
   for (uint64_t index = 1; index <= 300 || quiet_segment() == 1; ++index) {
@@ -202,5 +202,5 @@ TEST("S49: with threads of its own, a journal lets go of segments and moves stra
   Recorder recorder;
   Result<std::unique_ptr<Journal>> again = Journal::Open(disk, TinyOpen(), recorder);
   CHECK_OK(again.status());
-  again.value()->VisitGroup(9, [](const GroupLog& log) { CHECK_EQUAL(log.tail().index, 1U); });
+  again.value()->VisitSublog(9, [](const Sublog& log) { CHECK_EQUAL(log.tail().index, 1U); });
 }

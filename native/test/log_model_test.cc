@@ -193,9 +193,9 @@ class Lived {
 
   // As recovery does when the segments before a base are gone.
   void StartFromBase() {
-    Result<GroupBase> base = DecodeGroupBase(EncodeGroupBase(log_.Base()));
+    Result<SublogBase> base = DecodeSublogBase(EncodeSublogBase(log_.Base()));
     CHECK_OK(base.status());
-    log_ = GroupLog();
+    log_ = Sublog();
     log_.Adopt(base.value());
     CHECK(log_.Base() == base.value());
     for (Slot& slot : slots_) {
@@ -208,7 +208,7 @@ class Lived {
   uint64_t locations_ = 0;
   uint64_t unreadable_ = 0;
   uint64_t holes_ = 0;
-  GroupLog log_;
+  Sublog log_;
   IndexTerm start_;
   std::vector<Slot> slots_;         // Of the entries behind the start.
   std::map<uint64_t, bool> known_;  // Whether the checksum of a damaged body is.

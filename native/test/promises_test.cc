@@ -9,7 +9,7 @@ namespace {
 
 std::string HardStateOf(Journal& journal) {
   std::string text;
-  journal.VisitGroup(0, [&](const GroupLog& log) {
+  journal.VisitSublog(0, [&](const Sublog& log) {
     text = std::to_string(log.hard_state().term) + "/" + ToHex(log.hard_state().voted_for);
   });
   return text;
@@ -120,7 +120,7 @@ TEST("S23: a crash at any operation after a vote was acknowledged, and any secto
         Result<std::unique_ptr<Journal>> again = Open(*left);
         CHECK_OK(again.status());
         HardState state;
-        again.value()->VisitGroup(0, [&](const GroupLog& log) { state = log.hard_state(); });
+        again.value()->VisitSublog(0, [&](const Sublog& log) { state = log.hard_state(); });
         CHECK(state.term >= acknowledged);
         CHECK(state.term == 0 || state.voted_for == Incarnation(static_cast<uint8_t>(state.term)));
         kept += acknowledged > 0 ? 1 : 0;

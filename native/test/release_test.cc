@@ -1,6 +1,6 @@
 // Segments that come and go: opened by their footers, let go when nothing in them lives, used again under a new nonce.
+#include "format/free_segment.h"
 #include "format/sector_sums.h"
-#include "format/spare.h"
 #include "format/witness.h"
 #include "test/support/check.h"
 #include "test/support/fixture.h"
@@ -13,9 +13,9 @@ namespace {
 
 Recorder ignored;
 
-std::unique_ptr<Journal> MustOpen(FaultFileSystem& disk, uint32_t max_spares = 2) {
+std::unique_ptr<Journal> MustOpen(FaultFileSystem& disk, uint32_t max_free_segments = 2) {
   OpenOptions options = TinyOpen();
-  options.max_spares = max_spares;
+  options.max_free_segments = max_free_segments;
   static Recorder recorder;
   recorder = Recorder();
   Result<std::unique_ptr<Journal>> opened = Journal::Open(disk, options, recorder);
@@ -27,21 +27,21 @@ void Finish(Journal& journal) {
   while (journal.Drive(true)) continue;
 }
 
-uint64_t TailOf(Journal& journal, uint64_t group) {
+uint64_t TailOf(Journal& journal, uint64_t sublog) {
   uint64_t tail = 0;
-  journal.VisitGroup(group, [&](const GroupLog& log) { tail = log.tail().index; });
+  journal.VisitSublog(sublog, [&](const Sublog& log) { tail = log.tail().index; });
   return tail;
 }
 
-void Fill(Journal& journal, uint64_t group, int batches) {
+void Fill(Journal& journal, uint64_t sublog, int batches) {
   for (int batch = 0; batch < batches; ++batch) {
-    CHECK_OK(journal.Append(MakeBatch(group, 1, TailOf(journal, group) + 1, 1, 9000)).status());
+    CHECK_OK(journal.Append(MakeBatch(sublog, 1, TailOf(journal, sublog) + 1, 1, 9000)).status());
     Finish(journal);
   }
 }
 
-void DropAll(Journal& journal, uint64_t group) {
-  CHECK_OK(journal.TruncatePrefix(group, {TailOf(journal, group), 1}).status());
+void DropAll(Journal& journal, uint64_t sublog) {
+  CHECK_OK(journal.TruncatePrefix(sublog, {TailOf(journal, sublog), 1}).status());
   Finish(journal);
 }
 
@@ -108,9 +108,9 @@ TEST("S18 S49: what holds nothing that lives is let go; what is missing without 
   DropAll(*journal, 0);
   CHECK(!Exists(disk, SegmentName(1)));
   CHECK(!Exists(disk, SegmentName(2)));
-  CHECK(Exists(disk, SpareName(1)));
-  CHECK(!Exists(disk, SpareName(2)));
-  CHECK_EQUAL(journal->stats().spare_segments, 1U);
+  CHECK(Exists(disk, FreeSegmentName(1)));
+  CHECK(!Exists(disk, FreeSegmentName(2)));
+  CHECK_EQUAL(journal->stats().free_segments, 1U);
   // A reader who had planned before is told that it is gone.
   Bytes bytes(plan.value().bytes);
   CHECK_CODE(journal->Read(plan.value(), bytes.data()), Code::kRangeGone);
@@ -133,9 +133,9 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
   auto journal = MustOpen(disk);
   Fill(*journal, 0, 5);
   DropAll(*journal, 0);
-  CHECK(Exists(disk, SpareName(1)));
+  CHECK(Exists(disk, FreeSegmentName(1)));
   Fill(*journal, 0, 4);
-  CHECK(!Exists(disk, SpareName(1)));
+  CHECK(!Exists(disk, FreeSegmentName(1)));
   const std::string before = Describe(*journal);
   const auto earlier = disk.AfterRestart();
   Fill(*journal, 0, 1);
@@ -188,7 +188,7 @@ TEST("S21: the sums behind a footer are those of what lies in the segment, and c
   auto journal = MustOpen(disk);
   Fill(*journal, 0, 5);
   DropAll(*journal, 0);
-  const std::string path = JoinPath(kDirectory, SpareName(1));
+  const std::string path = JoinPath(kDirectory, FreeSegmentName(1));
   const Bytes whole = disk.Content(path);
   Result<std::unique_ptr<File>> file = disk.Open(path, OpenMode::kRead, false);
   CHECK_OK(file.status());
@@ -282,20 +282,20 @@ TEST("S51: ten thousand logs share one directory, and its segments come and go")
   FormatOptions format = TinyFormat();
   format.segment_bytes = 4 << 20;
   CHECK_OK(Journal::Format(disk, format));
-  constexpr uint64_t kGroups = 10000;
+  constexpr uint64_t kSublogs = 10000;
   OpenOptions options = TinyOpen();
   options.max_pending_bytes = 64 << 20;
   Recorder recorder;
   Result<std::unique_ptr<Journal>> opened = Journal::Open(disk, options, recorder);
   CHECK_OK(opened.status());
   for (uint64_t index = 1; index <= 4; ++index) {
-    for (uint64_t group = 0; group < kGroups; ++group) {
-      CHECK_OK(opened.value()->Append(MakeBatch(group, 1, index, 1, 100)).status());
+    for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+      CHECK_OK(opened.value()->Append(MakeBatch(sublog, 1, index, 1, 100)).status());
     }
     Finish(*opened.value());
   }
-  for (uint64_t group = 0; group < kGroups; ++group) {
-    CHECK_OK(opened.value()->TruncatePrefix(group, {3, 1}).status());
+  for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+    CHECK_OK(opened.value()->TruncatePrefix(sublog, {3, 1}).status());
   }
   Finish(*opened.value());
   CHECK(!Exists(disk, SegmentName(1)));
@@ -303,9 +303,9 @@ TEST("S51: ten thousand logs share one directory, and its segments come and go")
   opened.value().reset();
   Result<std::unique_ptr<Journal>> again = Journal::Open(disk, options, recorder);
   CHECK_OK(again.status());
-  CHECK_EQUAL(again.value()->Groups().size(), kGroups);
-  for (uint64_t group = 0; group < kGroups; group += 997) {
-    again.value()->VisitGroup(group, [](const GroupLog& log) {
+  CHECK_EQUAL(again.value()->Sublogs().size(), kSublogs);
+  for (uint64_t sublog = 0; sublog < kSublogs; sublog += 997) {
+    again.value()->VisitSublog(sublog, [](const Sublog& log) {
       CHECK_EQUAL(log.log_start().index, 3U);
       CHECK_EQUAL(log.tail().index, 4U);
       CHECK_EQUAL(log.batches().size(), 1U);

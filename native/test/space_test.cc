@@ -31,7 +31,7 @@ struct Fixture {
   }
   uint64_t Tail() {
     uint64_t tail = 0;
-    journal->VisitGroup(0, [&](const GroupLog& log) { tail = log.tail().index; });
+    journal->VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
     return tail;
   }
   void Finish() {
@@ -203,7 +203,7 @@ TEST("S27: what a prefix drop frees is enough to go on, on a disk that stays ful
   CHECK_OK(full.journal->TruncatePrefix(0, {full.Tail(), 1}).status());
   full.Finish();
   CHECK_EQUAL(full.journal->stats().segments, uint64_t{1});
-  CHECK_EQUAL(full.journal->stats().spare_segments, uint64_t{2});
+  CHECK_EQUAL(full.journal->stats().free_segments, uint64_t{2});
   for (int batch = 0; batch < 100; ++batch) CHECK_OK(full.Append());
   CHECK_EQUAL(full.disk.asked(), asked);
   CHECK(!full.journal->stats().no_space);
@@ -228,7 +228,7 @@ TEST(
   CHECK_EQUAL(full.disk.asked(), asked);
   CHECK_EQUAL(full.recorder.failures, 0);
   const std::string holds = Describe(*full.journal);
-  CHECK(holds.find("group 8 start 0/0 tail 1/1") != std::string::npos);
+  CHECK(holds.find("sublog 8 start 0/0 tail 1/1") != std::string::npos);
   CHECK_OK(full.journal->Close());
   full.Open();
   CHECK_EQUAL(Describe(*full.journal), holds);

@@ -42,7 +42,7 @@ void CheckMissed(const Healthy& healthy, const Damage& damage) {
   Result<std::unique_ptr<Journal>> journal = Journal::Open(*disk, TinyOpen(), recorder);
   CHECK_OK(journal.status());
   uint64_t tail = 0;
-  journal.value()->VisitGroup(0, [&](const GroupLog& log) { tail = log.tail().index; });
+  journal.value()->VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
   CHECK(tail > 0);
   CHECK_OK(journal.value()->Append(MakeBatch(0, 1, tail + 1, 1, 100)).status());
   CHECK_OK(journal.value()->Close());

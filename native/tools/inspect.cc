@@ -26,13 +26,13 @@ std::vector<SegmentHeader> ReadableSegments(FileSystem& files, const std::string
   return segments;
 }
 
-bool Holds(File& file, const RecoveryOptions& options, uint64_t group, const BatchEntry& entry) {
+bool Holds(File& file, const RecoveryOptions& options, uint64_t sublog, const BatchEntry& entry) {
   const uint64_t begin = RoundDown(entry.offset, options.alignment);
   const size_t bytes = RoundUp(entry.offset + entry.bytes - begin, options.alignment);
   AlignedBuffer buffer(bytes, kMaxAlignment);
   if (!ReadFully(file, buffer.data(), bytes, begin).ok()) return false;
   Result<BatchHeader> batch = ParseBatch({buffer.data() + (entry.offset - begin), entry.bytes});
-  return batch.ok() && batch.value().group == group && batch.value().first_index == entry.first_index;
+  return batch.ok() && batch.value().sublog == sublog && batch.value().first_index == entry.first_index;
 }
 
 // Reads every batch and marks the damaged ones. A batch counts as damaged only if a second read also fails.
@@ -40,7 +40,7 @@ void MarkEveryDamage(FileSystem& files, const std::string& directory, const Reco
   std::vector<DamagedRange> damage;
   std::unique_ptr<File> file;
   uint32_t open_segment = 0;
-  for (const auto& [group, log] : index->groups()) {
+  for (const auto& [sublog, log] : index->sublogs()) {
     for (const BatchEntry& entry : log.batches()) {
       if (entry.hole()) continue;
       if (entry.segment != open_segment) {
@@ -50,12 +50,12 @@ void MarkEveryDamage(FileSystem& files, const std::string& directory, const Reco
         file = std::move(opened.value());
         open_segment = entry.segment;
       }
-      if (Holds(*file, options, group, entry) || Holds(*file, options, group, entry)) continue;
-      damage.push_back({group, entry.first_index, 0, {entry.segment, entry.offset}});
+      if (Holds(*file, options, sublog, entry) || Holds(*file, options, sublog, entry)) continue;
+      damage.push_back({sublog, entry.first_index, 0, {entry.segment, entry.offset}});
     }
   }
   for (const DamagedRange& range : damage) {
-    index->Make(range.group).value()->MarkDamaged(range.from, range.at, std::nullopt);
+    index->Make(range.sublog).value()->MarkDamaged(range.from, range.at, std::nullopt);
   }
 }
 
@@ -99,8 +99,8 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   if (!recovered.ok()) return inspection;
   const LogIndex& index = recovered.value().index;
   inspection.damage = index.Damage();
-  for (const auto& [group, log] : index.groups()) {
-    inspection.logs.push_back({group, log.log_start(), log.tail(), log.bytes()});
+  for (const auto& [sublog, log] : index.sublogs()) {
+    inspection.logs.push_back({sublog, log.log_start(), log.tail(), log.bytes()});
   }
   return inspection;
 }

@@ -13,7 +13,7 @@ namespace scriptorium {
 
 // A log holds the entries after `start`, up to `tail`. Earlier entries were dropped.
 struct InspectedLog {
-  uint64_t group;
+  uint64_t sublog;
   IndexTerm start;
   IndexTerm tail;
   uint64_t bytes;
@@ -22,7 +22,7 @@ struct InspectedLog {
 struct Inspection {
   std::optional<Identity> identity;
   std::vector<SegmentHeader> segments;
-  std::vector<InspectedLog> logs;    // By group; empty if the directory cannot be opened.
+  std::vector<InspectedLog> logs;    // By sublog; empty if the directory cannot be opened.
   std::vector<BlockSummary> blocks;  // The newest blocks. The caller limits how many are listed.
   RecoveryReport report;
   Status verdict;                    // OK if the journal can be opened, else the error of opening it.

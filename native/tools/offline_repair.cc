@@ -46,7 +46,7 @@ Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directo
   Cut cut;
   cut.at = refused.end;
   cut.last_sequence = kept.value().report.last_sequence;
-  for (const auto& [group, log] : kept.value().index.groups()) cut.keeps.push_back({group, log.tail()});
+  for (const auto& [sublog, log] : kept.value().index.sublogs()) cut.keeps.push_back({sublog, log.tail()});
   // No blocks follow the footer that ends a full segment, so look for lost data from the next segment on.
   const Position trailing_data = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
   Result<TrailingData> behind = ScanTrailingData(files, directory, identity, volume, trailing_data);

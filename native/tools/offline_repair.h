@@ -20,7 +20,7 @@ struct Cut {
   Position at;
   uint64_t last_sequence = 0;  // Number of the last block that the repair keeps. All data after it is removed.
   struct Kept {
-    uint64_t group;
+    uint64_t sublog;
     IndexTerm tail;
   };
   std::vector<Kept> keeps;

@@ -10,7 +10,7 @@ namespace {
 
 void NoteBatch(const BatchHeader& batch, TrailingData* behind) {
   const uint64_t last = batch.last_index();
-  const auto [at, fresh] = behind->lost.try_emplace(batch.group, TrailingData::Range{batch.first_index, last});
+  const auto [at, fresh] = behind->lost.try_emplace(batch.sublog, TrailingData::Range{batch.first_index, last});
   if (fresh) return;
   at->second.from = std::min(at->second.from, batch.first_index);
   at->second.to = std::max(at->second.to, last);

@@ -19,7 +19,7 @@ struct TrailingData {
   };
   uint64_t bytes = 0;
   uint64_t blocks = 0;
-  std::map<uint64_t, Range> lost;  // Raft group → range of log indexes that a repair would cut off.
+  std::map<uint64_t, Range> lost;  // sublog → range of log indexes that a repair would cut off.
   bool votes = false;              // True if a repair would cut off a saved term or vote.
   std::vector<uint64_t> segments;
 };

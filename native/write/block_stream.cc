@@ -78,11 +78,11 @@ bool BlockStream::NearEnd() const {
   return begun_ && SpaceBehind(RecordType::kBatch, large) < BatchReserve();
 }
 
-BlockStream::Appended BlockStream::Append(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
+BlockStream::Appended BlockStream::Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   const size_t before = waiting_bytes_;
   if (begun_ && !FitsSegment(type, payload.size())) FinishSegment();
   BeginSegment();
-  Appended appended = Place(type, group, payload);
+  Appended appended = Place(type, sublog, payload);
   appended.bytes = waiting_bytes_ - before;
   return appended;
 }
@@ -92,19 +92,19 @@ size_t BlockStream::BeginSegment() {
   const size_t before = waiting_bytes_;
   begun_ = true;
   segment_ = {open_->sequence(), next_ordinal_, 0, {}};
-  for (const BasePayload& base : base_()) Place(RecordType::kBase, base.group, base.bytes);
+  for (const BasePayload& base : base_()) Place(RecordType::kBase, base.sublog, base.bytes);
   base_bytes_ = waiting_bytes_ - before;
   return base_bytes_;
 }
 
-BlockStream::Appended BlockStream::Place(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
+BlockStream::Appended BlockStream::Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   EnsureSpace(payload.size());
   Appended appended;
   appended.ticket = next_ordinal_++;
-  const uint32_t offset = open_->Append(type, group, appended.ticket, payload);
+  const uint32_t offset = open_->Append(type, sublog, appended.ticket, payload);
   appended.payload = {open_->position().segment, open_->position().offset + offset};
   waiting_bytes_ += RecordBytes(payload.size());
-  if (type != RecordType::kFooter) segment_.footer.Note(type, group, payload, appended.payload.offset);
+  if (type != RecordType::kFooter) segment_.footer.Note(type, sublog, payload, appended.payload.offset);
   return appended;
 }
 
@@ -191,9 +191,9 @@ void BlockStream::OpenBlock(Position position, uint64_t sequence, size_t payload
   geometry_ = segments_.GeometryOf(position.segment);
   position.offset = std::max(position.offset, geometry_.begin);
   const size_t wanted = std::max(max_block_bytes_, RoundUp(BlockBytesFor(payload_bytes), kMaxAlignment));
-  if (wanted == max_block_bytes_ && !spare_.empty()) {
-    open_ = std::move(spare_.back());
-    spare_.pop_back();
+  if (wanted == max_block_bytes_ && !unused_blocks_.empty()) {
+    open_ = std::move(unused_blocks_.back());
+    unused_blocks_.pop_back();
   } else {
     open_ = std::make_unique<BlockBuffer>(wanted == max_block_bytes_ ? slabs_.Cut(wanted) : AloneBlock(wanted));
   }
@@ -209,7 +209,8 @@ BlockStream::Block BlockStream::Take() {
 }
 
 void BlockStream::Recycle(Block block) {
-  if (block->capacity() == max_block_bytes_ && spare_.size() < kMaxSpareBlocks) spare_.push_back(std::move(block));
+  if (block->capacity() == max_block_bytes_ && unused_blocks_.size() < kMaxUnusedBlocks)
+    unused_blocks_.push_back(std::move(block));
 }
 
 void BlockStream::Clear() {

@@ -2,7 +2,7 @@
 // block has its place on disk from the start, so the position of an appended record is known at once. Not thread-safe:
 // callers must hold a lock.
 //
-// Each segment can be read by itself. It begins with the state of all Raft groups and ends with a footer, which lists
+// Each segment can be read by itself. It begins with the state of all sublogs and ends with a footer, which lists
 // its records. Room for the footer and one seal record (group_commit.h) always stays free. Until the disk space of the
 // next segment is reserved, batches of log entries must also leave room for small records, such as votes and
 // truncations. A segment starts only with its first record, so an idle journal needs no new one.
@@ -24,7 +24,7 @@
 
 namespace scriptorium {
 
-// Returns the state of all Raft groups. Called while the journal is locked, so it must not lock the journal again.
+// Returns the state of all sublogs. Called while the journal is locked, so it must not lock the journal again.
 using BaseSource = std::function<std::vector<BasePayload>()>;
 
 class BlockStream {
@@ -48,7 +48,7 @@ class BlockStream {
 
   // Holds for the blocks that are opened from now on.
   void LimitBlocks(size_t max_block_bytes) {
-    if (max_block_bytes != max_block_bytes_) spare_.clear();
+    if (max_block_bytes != max_block_bytes_) unused_blocks_.clear();
     max_block_bytes_ = max_block_bytes;
   }
 
@@ -59,12 +59,12 @@ class BlockStream {
   Status AdmitSmall() { return Admit(RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment, false); }
   // Returns how many bytes of batches can be moved from older segments to the current segment.
   uint64_t SpaceForMoves();
-  // Size of the Raft group states in this segment. 0 (unknown) if the segment began before the journal was opened.
+  // Size of the sublog states in this segment. 0 (unknown) if the segment began before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
   bool NearEnd() const;
   // Appends a record. The caller must first check with Admit() that there is room for the record.
-  Appended Append(RecordType type, uint64_t group, std::span<const uint8_t> payload);
-  // Appends the state of all Raft groups if the current segment is empty. Returns the number of bytes added.
+  Appended Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
+  // Appends the state of all sublogs if the current segment is empty. Returns the number of bytes added.
   size_t BeginSegment();
   bool begun() const { return begun_; }
 
@@ -89,7 +89,7 @@ class BlockStream {
   std::optional<Trailer> TakeTrailer(uint64_t sequence);
 
  private:
-  Appended Place(RecordType type, uint64_t group, std::span<const uint8_t> payload);
+  Appended Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
   int64_t SpaceBehind(RecordType type, size_t payload_bytes) const;
   bool FitsSegment(RecordType type, size_t payload_bytes) const { return SpaceBehind(type, payload_bytes) >= 0; }
   int64_t BatchReserve() const;
@@ -102,7 +102,7 @@ class BlockStream {
   void CloseBlock(size_t next_payload_bytes);
   void OpenBlock(Position position, uint64_t sequence, size_t payload_bytes);
 
-  static constexpr size_t kMaxSpareBlocks = 8;
+  static constexpr size_t kMaxUnusedBlocks = 8;
   static constexpr uint32_t kFewBlocks = 4;
 
   size_t max_block_bytes_;
@@ -112,7 +112,7 @@ class BlockStream {
   Geometry geometry_;         // Byte range of the current segment in which blocks can be written.
   std::deque<Block> closed_;  // Blocks that wait to be written, oldest first.
   BlockSlabs slabs_;
-  std::vector<Block> spare_;
+  std::vector<Block> unused_blocks_;
   uint64_t next_ordinal_;
   size_t waiting_bytes_ = 0;
   size_t base_bytes_ = 0;

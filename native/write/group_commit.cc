@@ -43,7 +43,7 @@ Status GroupCommit::StartThread() {
 
 GroupCommit::~GroupCommit() { (void)Close(); }
 
-Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
+Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   Appended appended;
   bool wake;
   {
@@ -52,7 +52,7 @@ Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t grou
     const bool promised = type == RecordType::kBatch && record_bytes <= promised_bytes_;
     if (Status status = Admit(type, payload.size(), promised); !status.ok()) return status;
     if (promised) promised_bytes_ -= record_bytes;
-    appended = stream_.Append(type, group, payload);
+    appended = stream_.Append(type, sublog, payload);
     pending_bytes_ += appended.bytes;
     if (type == RecordType::kRelease) releases_.emplace_back(appended.ticket, Load<uint64_t>(payload.data()));
     if (type == RecordType::kMovedBatch) last_move_ = appended.ticket;
@@ -268,7 +268,7 @@ bool GroupCommit::SettleSpace() {
     return false;
   }
   work_.notify_one();
-  if (is_short_) segments_.GiveUpSpares();
+  if (is_short_) segments_.GiveUpFreeSegments();
   if (changed) listener_.OnSpace();
   if (changed && is_short_) listener_.OnBlockedOnSpace();
   return !is_short_;

@@ -96,7 +96,7 @@ class GroupCommit {
   // Starts the background thread, if the options ask for one. Must be called before the first append.
   Status StartThread();
 
-  Result<Appended> Append(RecordType type, uint64_t group, std::span<const uint8_t> payload);
+  Result<Appended> Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
   // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
   Status AdmitAll(size_t batches, size_t record_bytes);
   Status AdmitSmall();
@@ -120,11 +120,12 @@ class GroupCommit {
     const std::lock_guard lock(mutex_);
     return stream_.base_bytes();
   }
-  // Begins a segment. Its first block holds the state of all Raft groups, and says that all earlier blocks are durable.
+  // Begins a segment. Its first block holds the state of all sublogs, and says that all earlier blocks are durable.
   void BeginSegment();
   // Writes waiting blocks to disk. Call this only if no background thread does so. Returns false if there was nothing
   // to do. With `wait`, if no write can be started, waits until one completes.
-  // If `is_idle`, the caller has nothing else to do: it may sleep for one small write, but for kShortWaitMicros at most.
+  // If `is_idle`, the caller has nothing else to do: it may sleep for one small write, but for kShortWaitMicros at
+  // most.
   bool Drive(bool wait, bool is_idle = false);
   void GiveUp(const Status& cause);
   // Writes all waiting records and ends the background thread. Returns the error if the journal has failed. Idempotent.

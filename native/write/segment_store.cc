@@ -5,9 +5,10 @@
 namespace scriptorium {
 
 SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
-                           const std::vector<uint64_t>& dead, std::vector<uint64_t> spares)
-    : files_(files), options_(std::move(options)), spares_(std::move(spares)) {
-  for (const uint64_t spare : spares_) next_new_spare_ = std::max(next_new_spare_, spare + 1);
+                           const std::vector<uint64_t>& dead, std::vector<uint64_t> free_segments)
+    : files_(files), options_(std::move(options)), free_segments_(std::move(free_segments)) {
+  for (const uint64_t free_segment : free_segments_)
+    next_new_free_segment_ = std::max(next_new_free_segment_, free_segment + 1);
   for (const uint64_t number : dead) headers_[number] = SegmentHeader();
   for (const SegmentHeader& header : existing) headers_[header.number] = header;
 }
@@ -191,9 +192,9 @@ void SegmentStore::OnLost(std::function<void(const Status&)> callback) {
   on_lost_ = std::move(callback);
 }
 
-void SegmentStore::GiveUpSpares() {
+void SegmentStore::GiveUpFreeSegments() {
   std::lock_guard lock(mutex_);
-  give_up_spares_ = true;
+  give_up_free_segments_ = true;
   Notify();
 }
 
@@ -253,9 +254,9 @@ uint64_t SegmentStore::count() const {
   return headers_.size();
 }
 
-uint64_t SegmentStore::spares() const {
+uint64_t SegmentStore::free_segments() const {
   std::lock_guard lock(mutex_);
-  return spares_.size();
+  return free_segments_.size();
 }
 
 SegmentHeader SegmentStore::NewHeader(uint64_t number) {
@@ -275,36 +276,36 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
 // Reserves disk space for one more segment.
 Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
   reserving_ = true;
-  std::optional<uint64_t> spare;
-  if (!spares_.empty()) {
-    spare = spares_.back();
-    spares_.pop_back();
+  std::optional<uint64_t> free_segment;
+  if (!free_segments_.empty()) {
+    free_segment = free_segments_.back();
+    free_segments_.pop_back();
   }
   lock.unlock();
-  const Result<uint64_t> found = Retry([&] { return FindSpace(spare); });
+  const Result<uint64_t> found = Retry([&] { return FindSpace(free_segment); });
   lock.lock();
   if (found.ok()) reserved_.push_back(found.value());
-  // After a lack of descriptors or memory, keep the spare file: it can still become a segment later.
-  if (spare && found.status().code() == Code::kExhausted) spares_.push_back(*spare);
+  // After a lack of descriptors or memory, keep the free segment: it can still become a segment later.
+  if (free_segment && found.status().code() == Code::kExhausted) free_segments_.push_back(*free_segment);
   reserving_ = false;
   Notify();
   return found.status();
 }
 
-// Returns the number of a spare file that can become a segment: `spare`, or else a new file.
-Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> spare) {
+// Returns the number of a free segment that can become a segment: `free_segment`, or else a new file.
+Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment) {
   const std::string& directory = options_.directory;
   const uint64_t bytes = options_.segment_bytes;
   const bool direct = options_.volume.direct;
-  if (spare) {
-    const Status status = CheckSpare(files_, directory, *spare, bytes, direct);
-    if (status.ok()) return *spare;
+  if (free_segment) {
+    const Status status = CheckFreeSegment(files_, directory, *free_segment, bytes, direct);
+    if (status.ok()) return *free_segment;
     if (status.code() == Code::kExhausted) return status;
-    // Delete this spare file instead of trying it again: it has the wrong size, or the disk cannot read it.
-    (void)files_.Remove(JoinPath(directory, SpareName(*spare)));
+    // Delete this free segment instead of trying it again: it has the wrong size, or the disk cannot read it.
+    (void)files_.Remove(JoinPath(directory, FreeSegmentName(*free_segment)));
   }
-  const uint64_t number = next_new_spare_++;
-  const Status status = EnsureSpace(files_, JoinPath(directory, SpareName(number)), bytes, direct).status();
+  const uint64_t number = next_new_free_segment_++;
+  const Status status = EnsureSpace(files_, JoinPath(directory, FreeSegmentName(number)), bytes, direct).status();
   return status.ok() ? Result<uint64_t>(number) : status;
 }
 
@@ -312,7 +313,7 @@ Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number
   preparing_ = true;
   tried_ = std::max(tried_, number);
   Status status = Make(lock, number);
-  // A spare file may be unreadable. Then try another file.
+  // A free segment may be unreadable. Then try another file.
   if (!status.ok() && !status.is_short() && !stopped_) status = Make(lock, number);
   preparing_ = false;
   Notify();
@@ -328,18 +329,19 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
     }
   }
   const SegmentHeader header = NewHeader(number);
-  const uint64_t spare = reserved_.front();
+  const uint64_t free_segment = reserved_.front();
   lock.unlock();
-  Result<MadeSegment> made =
-      Retry([&] { return UseSpare(files_, options_.directory, spare, header, options_.volume.direct, &stopped_); });
+  Result<MadeSegment> made = Retry([&] {
+    return UseFreeSegment(files_, options_.directory, free_segment, header, options_.volume.direct, &stopped_);
+  });
   const Code code = made.status().code();
   const bool is_useless = !made.ok() && code != Code::kClosed && code != Code::kExhausted;
-  if (is_useless) (void)files_.Remove(JoinPath(options_.directory, SpareName(spare)));
+  if (is_useless) (void)files_.Remove(JoinPath(options_.directory, FreeSegmentName(free_segment)));
   lock.lock();
   if (made.ok() || is_useless) reserved_.pop_front();
   unfilled_ = made.status().is_short();
   if (unfilled_) {
-    spares_.insert(spares_.end(), reserved_.begin(), reserved_.end());
+    free_segments_.insert(free_segments_.end(), reserved_.begin(), reserved_.end());
     reserved_.clear();
   }
   if (made.ok()) {
@@ -376,12 +378,12 @@ bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
     WriteTrailerOf(lock);
   } else if (freed_ < released_) {
     Free(lock);
-  } else if (spares_.size() > (give_up_spares_ ? 0 : options_.max_spares)) {
-    RemoveSpare(lock);
+  } else if (free_segments_.size() > (give_up_free_segments_ ? 0 : options_.max_free_segments)) {
+    RemoveFreeSegment(lock);
   } else if (options_.own_thread && next_poll_ <= Space::Clock::now()) {
     Inspect(lock);
   } else {
-    give_up_spares_ = false;
+    give_up_free_segments_ = false;
     return false;
   }
   return true;
@@ -438,27 +440,27 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     numbers.push_back(at->first);
   }
   std::erase_if(reading_, [&](const auto& open) { return open.first < below; });
-  size_t free_space = options_.max_spares - std::min<size_t>(options_.max_spares, spares_.size());
+  size_t free_space = options_.max_free_segments - std::min<size_t>(options_.max_free_segments, free_segments_.size());
   lock.unlock();
-  std::vector<uint64_t> spares;
+  std::vector<uint64_t> free_segments;
   Status status;
   for (const uint64_t number : numbers) {
-    const bool keep = spares.size() < free_space;
-    status = keep ? files_.Rename(PathOf(number), JoinPath(options_.directory, SpareName(number)))
+    const bool keep = free_segments.size() < free_space;
+    status = keep ? files_.Rename(PathOf(number), JoinPath(options_.directory, FreeSegmentName(number)))
                   : files_.Remove(PathOf(number));
     if (!status.ok()) break;
-    if (keep) spares.push_back(number);
+    if (keep) free_segments.push_back(number);
   }
   if (status.ok()) status = files_.SyncDirectory(options_.directory);
   lock.lock();
   freed_ = below;
   space_.Freed();
-  if (status.ok()) spares_.insert(spares_.begin(), spares.begin(), spares.end());
+  if (status.ok()) free_segments_.insert(free_segments_.begin(), free_segments.begin(), free_segments.end());
 }
 
-void SegmentStore::RemoveSpare(std::unique_lock<std::mutex>& lock) {
-  const std::string path = JoinPath(options_.directory, SpareName(spares_.back()));
-  spares_.pop_back();
+void SegmentStore::RemoveFreeSegment(std::unique_lock<std::mutex>& lock) {
+  const std::string path = JoinPath(options_.directory, FreeSegmentName(free_segments_.back()));
+  free_segments_.pop_back();
   lock.unlock();
   (void)files_.Remove(path);
   lock.lock();

@@ -1,9 +1,9 @@
 // Creates and deletes the segment files of an open journal. A background thread does most of this work, so that writes
 // need not wait for it. Errors in the thread do not stop the journal, because no acknowledged data depends on this
-// work. Some unneeded segments become spare files (spare.h). A spare file is not overwritten before its new name is
-// durable. Otherwise a crash could bring back the old name with the new content.
+// work. Some unneeded segments become free segments (free_segment.h). A free segment is not overwritten before its new
+// name is durable. Otherwise a crash could bring back the old name with the new content.
 //
-// A segment is made in two steps. First the store reserves disk space: it takes a spare file, or creates one. This is
+// A segment is made in two steps. First the store reserves disk space: it takes a free segment, or creates one. This is
 // quick, and shows whether the disk is full. If the thread is late, whoever appends batches does it instead, before
 // they take the room that is kept for votes (block_stream.h). Then the thread writes the file's headers, which
 // needs no more space.
@@ -22,9 +22,9 @@
 #include <vector>
 
 #include "base/thread.h"
+#include "format/free_segment.h"
 #include "format/sector_sums.h"
 #include "format/segment.h"
-#include "format/spare.h"
 #include "format/trailer.h"
 #include "io/file.h"
 #include "write/space.h"
@@ -46,13 +46,13 @@ class SegmentStore {
     uint64_t segment_bytes;
     Volume volume;
     bool own_thread;  // If false, there is no background thread, and the caller must call RunOnce().
-    uint32_t max_spares;
+    uint32_t max_free_segments;
     DirectoryLock* lock = nullptr;  // Used to detect that the directory was moved or replaced.
   };
 
-  // `dead`: numbers of unneeded segments. `spares`: numbers of unused files that can become new segments.
+  // `dead`: numbers of unneeded segments. `free_segments`: numbers of unused files that can become new segments.
   SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
-               const std::vector<uint64_t>& dead, std::vector<uint64_t> spares);
+               const std::vector<uint64_t>& dead, std::vector<uint64_t> free_segments);
   ~SegmentStore();
   Status Start();
 
@@ -90,8 +90,8 @@ class SegmentStore {
   // Call this after writing a block. If the directory or a needed file is gone, OnLost's callback is called soon after.
   void Written();
   void OnLost(std::function<void(const Status&)> callback);
-  // Removes all spare files in the background. Call this when the disk has no room for blocks.
-  void GiveUpSpares();
+  // Removes all free segments in the background. Call this when the disk has no room for blocks.
+  void GiveUpFreeSegments();
   // Wakes the background thread: new records are durable, so the callback set by OnIdle() may have work.
   void Wake();
   // Sets a callback that the idle background thread calls. The callback returns true if it may have more to do.
@@ -101,14 +101,14 @@ class SegmentStore {
   void Stop();
 
   uint64_t count() const;
-  uint64_t spares() const;
+  uint64_t free_segments() const;
   const Options& options() const { return options_; }
 
  private:
   SegmentHeader NewHeader(uint64_t number);
   Status CheckPresent();
   Status Reserve(std::unique_lock<std::mutex>& lock);
-  Result<uint64_t> FindSpace(std::optional<uint64_t> spare);
+  Result<uint64_t> FindSpace(std::optional<uint64_t> free_segment);
   Status Prepare(std::unique_lock<std::mutex>& lock, uint64_t number);
   Status Make(std::unique_lock<std::mutex>& lock, uint64_t number);
   bool Work(std::unique_lock<std::mutex>& lock);
@@ -123,7 +123,7 @@ class SegmentStore {
   bool CloseReadingFiles();
   template <typename Attempt>
   std::invoke_result_t<Attempt> Retry(Attempt attempt);
-  void RemoveSpare(std::unique_lock<std::mutex>& lock);
+  void RemoveFreeSegment(std::unique_lock<std::mutex>& lock);
   void Notify();
   void Run();
   std::string PathOf(uint64_t number) const { return JoinPath(options_.directory, SegmentName(number)); }
@@ -151,9 +151,9 @@ class SegmentStore {
   uint64_t notices_ = 0;  // Counts calls of Notify(), so that the background thread misses none.
   bool preparing_ = false;
   bool reserving_ = false;         // True while a thread reserves disk space.
-  std::deque<uint64_t> reserved_;  // Numbers of the spare files that will be the next segments.
+  std::deque<uint64_t> reserved_;  // Numbers of the free segments that will be the next segments.
   bool unfilled_ = false;  // True if the disk had no room for a reserved file. So it may have none for the others.
-  uint64_t next_new_spare_ = kFirstNewSpare;
+  uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {
     Trailer trailer;
     std::unique_ptr<SectorSums> sums;
@@ -161,8 +161,8 @@ class SegmentStore {
   std::deque<Finished> finished_;  // Full segments whose trailer is not written yet.
   uint64_t released_ = 0;          // Segments below this number are unneeded.
   uint64_t freed_ = 0;             // The store tried to delete all segments below this number. It tries only once.
-  std::vector<uint64_t> spares_;   // Numbers of segment files that can be reused.
-  bool give_up_spares_ = false;
+  std::vector<uint64_t> free_segments_;  // Numbers of segment files that can be reused.
+  bool give_up_free_segments_ = false;
   std::atomic<bool> stopped_{false};
   Thread thread_;
 };

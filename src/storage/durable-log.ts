@@ -10,8 +10,8 @@ import {
   WRITE_RULES,
 } from './journal-types.ts';
 import { LogCountLimit } from './log-count-limit.ts';
-import { LogGroup } from './log-group.ts';
 import { retry } from './retry.ts';
+import { Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
 /** What a `DurableLog` has written since it was opened, and what its disk can do. */
@@ -23,14 +23,14 @@ export interface DurableLogStats extends JournalStats {
 /** Owner name stored in the files of a `DurableLog`. Files of another owner, such as a scribe, are refused. */
 const OWNER = 'durable-log';
 const MEBIBYTE = 1024 * 1024;
-const GROUP = integer(0);
+const SUBLOG = integer(0);
 
 const checkOptions = optionsCheck<DurableLogOptions>({
   ...WRITE_RULES,
   directory: required(TEXT),
   create: BOOLEAN,
   segmentBytes: NUMBER,
-  spareSegments: NUMBER,
+  freeSegments: NUMBER,
   maxPendingBytes: integer(4 * MEBIBYTE, 512 * MEBIBYTE),
   allowBuffered: BOOLEAN,
   scrubBytesPerSecond: NUMBER,
@@ -41,25 +41,25 @@ const checkOptions = optionsCheck<DurableLogOptions>({
 
 /**
  * A durable log for one process. Its directory holds up to 65,536 numbered logs, whose appends share disk writes. This
- * object is log 0; `group` gives the others.
+ * object is log 0; `sublog` gives the others.
  */
-export class DurableLog extends LogGroup {
+export class DurableLog extends Sublog {
   /** What recovery found in the directory. */
   readonly report: RecoveryReport;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #groups: Map<number, LogGroup>;
+  readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(journal: Journal, commit: TickCommit, groups: Map<number, LogGroup>) {
-    const logLimit = new LogCountLimit(journal.groups().length);
+  private constructor(journal: Journal, commit: TickCommit, sublogs: Map<number, Sublog>) {
+    const logLimit = new LogCountLimit(journal.sublogs().length);
     super(0, journal, commit, logLimit);
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#groups = groups.set(0, this);
+    this.#sublogs = sublogs.set(0, this);
   }
 
   /**
@@ -72,7 +72,7 @@ export class DurableLog extends LogGroup {
     checkOptions(options);
     const { create = false, maxPendingBytes = 64 * MEBIBYTE, ...rest } = options;
     const commit = new TickCommit(() => journal, maxPendingBytes);
-    const groups = new Map<number, LogGroup>();
+    const sublogs = new Map<number, Sublog>();
     const journalOptions: JournalOptions = {
       ...rest,
       identity: { scribeId: OWNER },
@@ -82,35 +82,35 @@ export class DurableLog extends LogGroup {
       onBlockedOnSpace: (shortage) => commit.strand(shortage),
       onFailure: (error) => {
         commit.fail(error);
-        for (const group of groups.values()) group.wakeReaders();
+        for (const sublog of sublogs.values()) sublog.wakeReaders();
       },
     };
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
-    return new DurableLog(journal, commit, groups);
+    return new DurableLog(journal, commit, sublogs);
   }
 
   /**
    * The log with this number, 0 or higher. Its first append creates it. An emptied log still counts towards the limit
    * of 65,536, so reuse emptied logs.
-   * @example await log.group(7).append(Buffer.from('order 1'));
+   * @example await log.sublog(7).append(Buffer.from('order 1'));
    * @throws BAD_OPTION.
    */
-  group(number: number): LogGroup {
-    const known = this.#groups.get(number);
+  sublog(number: number): Sublog {
+    const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
-    checkArgument('number', number, GROUP);
-    const group = new LogGroup(number, this.#journal, this.#commit, this.#logLimit);
-    this.#groups.set(number, group);
-    return group;
+    checkArgument('number', number, SUBLOG);
+    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit);
+    this.#sublogs.set(number, sublog);
+    return sublog;
   }
 
   /**
    * Numbers of all logs that have ever had an entry, in ascending order. Emptied logs are included.
-   * @example for (const number of log.groups()) console.log(log.group(number).lastIndex);
+   * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
    * @throws Never.
    */
-  groups(): number[] {
-    return this.#journal.groups();
+  sublogs(): number[] {
+    return this.#journal.sublogs();
   }
 
   /**
@@ -141,7 +141,7 @@ export class DurableLog extends LogGroup {
     try {
       await this.#journal.close();
     } finally {
-      for (const group of this.#groups.values()) group.wakeReaders();
+      for (const sublog of this.#sublogs.values()) sublog.wakeReaders();
     }
   }
 }

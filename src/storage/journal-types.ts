@@ -6,7 +6,6 @@ import { NUMBER, oneOf, type Rules } from '../base/options.ts';
 
 export type {
   DamagedRange,
-  GroupState,
   HardState,
   IndexTerm,
   InspectedBlock,
@@ -15,10 +14,11 @@ export type {
   JournalIdentity,
   JournalStats,
   RecoveryReport,
+  SublogState,
 } from '../base/addon/values.ts';
 
-/** Number of the cluster's replicated log. A journal can hold several logs, called groups, each with a number. */
-export const CLUSTER_GROUP = 0;
+/** Number of the cluster's replicated log. A journal can hold several logs, called sublogs, each with a number. */
+export const CLUSTER_SUBLOG = 0;
 
 export interface FormatOptions {
   /** Directory to format. It must be absent or empty, and its parent must exist. */
@@ -31,8 +31,8 @@ export interface FormatOptions {
   readonly allowBuffered?: boolean;
   /** Encoded batches of log entries that the new journal contains from the start. Default: none. */
   readonly genesis?: readonly Uint8Array[];
-  /** Initial Raft term of the log with the number `group`. The new journal contains no vote for this term. */
-  readonly hardState?: { readonly group: number; readonly term: number };
+  /** Initial Raft term of the log with the number `sublog`. The new journal contains no vote for this term. */
+  readonly hardState?: { readonly sublog: number; readonly term: number };
 }
 
 /** Options for writing blocks to the disk and caching them in memory. One block holds one group commit. */
@@ -98,7 +98,7 @@ export interface DurableLogOptions extends WriteOptions {
    * as one truncation frees.
    * @defaultValue 6 files
    */
-  readonly spareSegments?: number;
+  readonly freeSegments?: number;
   /**
    * Maximum bytes that wait for the disk: 4 to 512 MiB. Further appends reject with OVERLOADED.
    * @defaultValue 64 MiB

@@ -8,13 +8,13 @@ import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
   FormatOptions,
-  GroupState,
   HardState,
   IndexTerm,
   JournalIdentity,
   JournalOptions,
   JournalStats,
   RecoveryReport,
+  SublogState,
 } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
 
@@ -83,14 +83,14 @@ export class Journal {
     return promising(() => afterLateWrites(open, onWaiting));
   }
 
-  /** Returns the state of log `group`, including records that are not durable. In an unused log, all numbers are 0. */
-  group(group: number): GroupState {
-    return calling(() => this.#native.group(group));
+  /** Returns the state of log `sublog`, including records that are not durable. In an unused log, all numbers are 0. */
+  sublog(sublog: number): SublogState {
+    return calling(() => this.#native.sublog(sublog));
   }
 
   /** Numbers of all logs that have ever been written, in ascending order. Emptied logs are included. */
-  groups(): number[] {
-    return calling(() => this.#native.groups());
+  sublogs(): number[] {
+    return calling(() => this.#native.sublogs());
   }
 
   /**
@@ -112,11 +112,11 @@ export class Journal {
   /**
    * Verifies and appends the batches that fill `frame` from `offset` on, and saves the commit hint of the cluster's log
    * unless `commit` is 0. Returns the ticket of the last batch. Returns 0 and appends nothing if a batch is invalid, or if
-   * they do not fit with `spareBytes` to spare. Throws the other errors of `append`.
+   * they do not fit with `headroomBytes` to spare. Throws the other errors of `append`.
    */
-  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number {
+  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number {
     try {
-      return this.#native.appendReceived(frame, offset, spareBytes, commit, term);
+      return this.#native.appendReceived(frame, offset, headroomBytes, commit, term);
     } catch (error) {
       throw toScriptoriumError(error);
     }
@@ -131,31 +131,31 @@ export class Journal {
   }
 
   /** Saves the Raft term and vote of a log. BAD_OPTION if the term decreases, or if the vote of a term changes (R1). */
-  saveHardState(group: number, state: HardState): number {
-    return this.#written(calling(() => this.#native.saveHardState(group, state.term, state.votedFor)));
+  saveHardState(sublog: number, state: HardState): number {
+    return this.#written(calling(() => this.#native.saveHardState(sublog, state.term, state.votedFor)));
   }
 
   /** `fromIndex` must be the first entry of a batch. Throws RANGE_GONE if `truncatePrefix` has dropped this entry. */
-  truncateSuffix(group: number, fromIndex: number): number {
-    return this.#written(calling(() => this.#native.truncateSuffix(group, fromIndex)));
+  truncateSuffix(sublog: number, fromIndex: number): number {
+    return this.#written(calling(() => this.#native.truncateSuffix(sublog, fromIndex)));
   }
 
   /** Drops the log entries up to `index`. The journal keeps the index and term of the last dropped entry (R24). */
-  truncatePrefix(group: number, index: number, term: number): number {
-    return this.#written(calling(() => this.#native.truncatePrefix(group, index, term)));
+  truncatePrefix(sublog: number, index: number, term: number): number {
+    return this.#written(calling(() => this.#native.truncatePrefix(sublog, index, term)));
   }
 
-  /** Saves the commit index that the leader reported. After a restart, `group(…).commitHint` returns this index. */
-  saveCommitHint(group: number, hint: IndexTerm): number {
-    return this.#written(calling(() => this.#native.saveCommitHint(group, hint.index, hint.term)));
+  /** Saves the commit index that the leader reported. After a restart, `sublog(…).commitHint` returns this index. */
+  saveCommitHint(sublog: number, hint: IndexTerm): number {
+    return this.#written(calling(() => this.#native.saveCommitHint(sublog, hint.index, hint.term)));
   }
 
   /**
    * Reads whole batches in order. The first batch holds `fromIndex`. More batches follow if they fit in `maxBytes`.
    * Returns only durable, verified batches. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT (R29) or IO_ERROR.
    */
-  read(group: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return promising(() => this.#native.read(group, fromIndex, maxBytes));
+  read(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
+    return promising(() => this.#native.read(sublog, fromIndex, maxBytes));
   }
 
   /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */

@@ -5,7 +5,7 @@
  */
 import { ScriptoriumError } from '../base/errors.ts';
 
-/** Maximum number of logs in one directory; must equal `kMaxGroups` in native/index/log_index.h. */
+/** Maximum number of logs in one directory; must equal `kMaxSublogs` in native/index/log_index.h. */
 const MAX_LOGS = 65_536;
 
 export class LogCountLimit {
@@ -15,11 +15,11 @@ export class LogCountLimit {
     this.#taken = taken;
   }
 
-  take(group: number): ScriptoriumError | null {
+  take(sublog: number): ScriptoriumError | null {
     if (this.#taken >= MAX_LOGS) {
       return new ScriptoriumError(
         'TOO_MANY_LOGS',
-        `no place for log ${group}: the directory has ${MAX_LOGS} logs; append to one that was emptied, or use another directory`,
+        `no place for log ${sublog}: the directory has ${MAX_LOGS} logs; append to one that was emptied, or use another directory`,
       );
     }
     this.#taken += 1;

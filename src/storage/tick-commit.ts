@@ -110,7 +110,7 @@ export class PendingAppends {
 }
 
 export interface Appender extends AppendOwner {
-  readonly group: number;
+  readonly sublog: number;
   nextIndex: number;
 }
 
@@ -260,7 +260,7 @@ export class TickCommit {
   #prepare(appender: Appender, bytes: number): void {
     if (this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
     if (this.#current === appender) return;
-    this.#stage.begin(appender.group, TERM, appender.nextIndex);
+    this.#stage.begin(appender.sublog, TERM, appender.nextIndex);
     this.#staged.push({ appender, firstIndex: appender.nextIndex });
     this.#current = appender;
     if (this.#turnEnds) return;

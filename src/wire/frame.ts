@@ -7,7 +7,7 @@
  *    4 u32 headBytes: length of header and head
  *    8 u8  type      9 u8 flags = 0     10 u16 reserved = 0
  *   12 u32 frameBytes: length of the whole frame
- *   16 u64 group = 0
+ *   16 u64 sublog = 0
  *   24 head, up to headBytes; then batches, up to frameBytes
  */
 import { crc32c } from '../base/addon/addon.ts';
@@ -19,7 +19,7 @@ export const FRAME_HEADER_BYTES = 24;
 const HEAD_BYTES_OFFSET = 4;
 const TYPE_OFFSET = 8;
 const FRAME_BYTES_OFFSET = 12;
-const GROUP_OFFSET = 16;
+const SUBLOG_OFFSET = 16;
 const NO_BYTES = Buffer.alloc(0);
 
 /** Number of each frame type. Never reuse the number of a removed type. */
@@ -146,8 +146,8 @@ export function openFrame(frame: Uint8Array): OpenFrame {
   const type = u32At(frame, TYPE_OFFSET); // with the flags and the reserved bits above it
   if (type > 0xff) throw badFrame('reserved bits are set');
   if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length) throw badFrame('not as long as it says');
-  if (u32At(frame, GROUP_OFFSET) !== 0 || u32At(frame, GROUP_OFFSET + 4) !== 0)
-    throw badFrame('a group this build does not serve');
+  if (u32At(frame, SUBLOG_OFFSET) !== 0 || u32At(frame, SUBLOG_OFFSET + 4) !== 0)
+    throw badFrame('a sublog this build does not serve');
   return {
     type,
     head: new ByteReader(frame, FRAME_HEADER_BYTES, headBytes),

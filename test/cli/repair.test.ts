@@ -18,10 +18,10 @@ interface Told {
   readonly cut: {
     readonly segment: string;
     readonly offset: number;
-    readonly keeps: readonly { readonly group: number; readonly tail: { readonly index: number } }[];
+    readonly keeps: readonly { readonly sublog: number; readonly tail: { readonly index: number } }[];
     readonly loses: {
       readonly bytes: number;
-      readonly batches: readonly { readonly group: number; readonly from: number; readonly to: number }[];
+      readonly batches: readonly { readonly sublog: number; readonly from: number; readonly to: number }[];
       readonly votes: boolean;
     };
   } | null;
@@ -82,7 +82,7 @@ describe('repair', () => {
   };
   const tailOf = async (directory: string): Promise<number> => {
     const { journal } = await TestJournal.open(directory);
-    const { index } = journal.group(0).tail;
+    const { index } = journal.sublog(0).tail;
     await journal.close();
     return index;
   };
@@ -122,13 +122,13 @@ describe('repair', () => {
       assert.equal(code, 5);
       assert.equal(told.failure?.error.code, 'UNCERTAIN_TAIL');
       assert.equal(`${told.cut?.segment}:${told.cut?.offset}`, place);
-      assert.deepEqual(told.cut?.loses.batches, [{ group: 0, from: BATCHES, to: BATCHES }]);
-      assert.deepEqual(told.cut?.keeps, [{ group: 0, tail: { index: BATCHES - 1, term: 1 } }]);
+      assert.deepEqual(told.cut?.loses.batches, [{ sublog: 0, from: BATCHES, to: BATCHES }]);
+      assert.deepEqual(told.cut?.keeps, [{ sublog: 0, tail: { index: BATCHES - 1, term: 1 } }]);
       assert.deepEqual(contents(directory), before);
     }
     const table = await run('repair', '--dir', directory);
     assert.match(table.stdout, new RegExp(`cut +only on demand: --cut ${place} --apply\n`));
-    assert.match(table.stdout, /loses .*entries 5 to 5 of group 0/);
+    assert.match(table.stdout, /loses .*entries 5 to 5 of sublog 0/);
     const wrong = await run('repair', '--dir', directory, '--apply', '--cut', `${SEGMENT}:${last.offset + 4096}`);
     assert.equal(wrong.code, 2);
     assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
@@ -147,7 +147,7 @@ describe('repair', () => {
     const directory = damaged((alter) => alter(block.offset + 64 + 8, 1, flip));
     const { told } = await repair(directory);
     assert.equal(told.failure?.error.code, 'CORRUPT');
-    assert.deepEqual(told.cut?.loses.batches, [{ group: 0, from: 2, to: BATCHES }]);
+    assert.deepEqual(told.cut?.loses.batches, [{ sublog: 0, from: 2, to: BATCHES }]);
     const { code } = await repair(directory, '--apply', '--cut', `${SEGMENT}:${block.offset}`);
     assert.equal(code, 0);
     assert.equal(await tailOf(directory), 1);

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { MAX_LEASE_MILLIS, scribeTiming, type WorkerTiming, workerTiming } from '../../src/core/timing.ts';
 import { createCluster, formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
 import { Journal } from '../../src/storage/journal.ts';
-import { CLUSTER_GROUP } from '../../src/storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../src/storage/journal-types.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 
 const FORMAT = { allowBuffered: true };
@@ -17,7 +17,7 @@ test('R10: a scribe of a new cluster has promised nothing; one that knew a leade
   const cluster = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
   await formatScribe(cluster, 'a', directory, FORMAT);
   const journal = await Journal.open({ directory, ...FORMAT, onDurable: () => {}, onFailure: assert.ifError });
-  const { term } = journal.group(CLUSTER_GROUP).hardState;
+  const { term } = journal.sublog(CLUSTER_SUBLOG).hardState;
   await journal.close();
   assert.equal(scribeTiming({ maxLeaseMillis: MAX_LEASE_MILLIS }, term).presumedLeaseMillis, 0);
   assert.equal(scribeTiming({}, term + 1).presumedLeaseMillis, MAX_LEASE_MILLIS);

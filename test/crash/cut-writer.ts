@@ -30,7 +30,7 @@ const caller = async (number: number, until: number): Promise<void> => {
 };
 const callUntil = (until: number) => Promise.all(Array.from({ length: CALLERS }, (_, number) => caller(number, until)));
 await callUntil(Number(entries) / 4);
-for (let bytes = 0; bytes < SEGMENT_BYTES; bytes += PADDING.length) await log.group(1).append(PADDING);
+for (let bytes = 0; bytes < SEGMENT_BYTES; bytes += PADDING.length) await log.sublog(1).append(PADDING);
 await callUntil(Number(entries));
 process.stdout.write(`${log.stats().writeMode}\n`);
 await log.close();

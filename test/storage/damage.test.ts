@@ -56,12 +56,12 @@ test('S08 S09 O08: a directory with a corrupt batch opens, says so, and inspecti
   const { directory, offset } = await damagedDirectory();
   const inspected = await inspectDirectory(directory);
   const { journal } = await open(context, directory, { scrubBytesPerSecond: 0 });
-  const damage = [{ group: 0, from: 7, to: 7, segment: 'segment-0000000000000001.log', offset }];
+  const damage = [{ sublog: 0, from: 7, to: 7, segment: 'segment-0000000000000001.log', offset }];
   assert.deepEqual(journal.damage(), damage);
   assert.deepEqual(inspected.damage, damage);
   assert.equal(inspected.verdict, 'clean');
   assert.equal(journal.report.damagedBlocks, 1);
-  assert.equal(journal.group(0).tail.index, BATCHES);
+  assert.equal(journal.sublog(0).tail.index, BATCHES);
   const before = await journal.read(0, 1, 1 << 24);
   assert.deepEqual(Buffer.from(before), Buffer.concat([1, 2, 3, 4, 5, 6].map(batchAt)));
   await assert.rejects(journal.read(0, 7, 1), { code: 'CORRUPT' });
@@ -103,7 +103,7 @@ test('S53: the scrubber finds what rots while the journal is open, and tells of 
     );
   });
   assert.deepEqual(await found, {
-    group: 0,
+    sublog: 0,
     from: BATCHES,
     to: BATCHES,
     segment: 'segment-0000000000000001.log',

@@ -113,7 +113,8 @@ test('many logs of one directory share a group commit and keep apart what they h
   const { log, directory } = await freshLog(context);
   const appends = [];
   for (let round = 1; round <= 3; round += 1)
-    for (let group = 0; group < 500; group += 1) appends.push(log.group(group).append(bytes(`${group}/${round}`)));
+    for (let sublog = 0; sublog < 500; sublog += 1)
+      appends.push(log.sublog(sublog).append(bytes(`${sublog}/${round}`)));
   const indexes = await Promise.all(appends);
   assert.deepEqual(
     indexes,
@@ -123,9 +124,9 @@ test('many logs of one directory share a group commit and keep apart what they h
   await log.close();
   const again = await DurableLog.open({ directory });
   context.after(() => again.close());
-  assert.equal(again.groups().length, 500);
+  assert.equal(again.sublogs().length, 500);
   assert.deepEqual(
-    (await collect(again.group(7).read())).map(([, word]) => word),
+    (await collect(again.sublog(7).read())).map(([, word]) => word),
     ['7/1', '7/2', '7/3'],
   );
 });
@@ -229,36 +230,36 @@ test('S46: entries that a few quiet logs still want do not keep what a busy one 
   const segments = (): number => readdirSync(directory).filter((name) => name.startsWith('segment-')).length;
   const entry = new Uint8Array(1 << 20);
   for (let quiet = 1; quiet <= 5; quiet += 1) {
-    await log.group(quiet).append(bytes('order'));
+    await log.sublog(quiet).append(bytes('order'));
     await Promise.all(Array.from({ length: 15 }, () => log.append(entry)));
   }
   assert.ok(segments() >= 5);
   await log.truncatePrefix(log.lastIndex);
   while (segments() > 3) await setTimeout(20);
-  for (let quiet = 1; quiet <= 5; quiet += 1) assert.deepEqual(await collect(log.group(quiet).read()), [[1, 'order']]);
+  for (let quiet = 1; quiet <= 5; quiet += 1) assert.deepEqual(await collect(log.sublog(quiet).read()), [[1, 'order']]);
 });
 
 test('S51: the log that is one too many is refused alone, before and after a restart, and emptied ones go on', async (context) => {
   const { log, directory } = await freshLog(context);
   const max = 65_536;
   // Log 0 among them.
-  const appended = await Promise.all(Array.from({ length: max }, (_, group) => log.group(group).append(bytes('a'))));
+  const appended = await Promise.all(Array.from({ length: max }, (_, sublog) => log.sublog(sublog).append(bytes('a'))));
   assert.ok(appended.every((index) => index === 1));
   const tooMany = { code: 'TOO_MANY_LOGS', outcome: 'not-executed', retriable: false };
   const check = async (opened: DurableLog, next: number): Promise<void> => {
-    const before = opened.group(1).append(bytes('before'));
-    const refused = [opened.group(max).append(bytes('x')), opened.group(max + 1).appendBatch([bytes('x')])];
-    const after = [opened.group(2).append(bytes('after')), opened.append(bytes('after'))];
+    const before = opened.sublog(1).append(bytes('before'));
+    const refused = [opened.sublog(max).append(bytes('x')), opened.sublog(max + 1).appendBatch([bytes('x')])];
+    const after = [opened.sublog(2).append(bytes('after')), opened.append(bytes('after'))];
     for (const each of refused) await assert.rejects(each, tooMany);
     assert.deepEqual(await Promise.all([before, ...after]), [next, next, next]);
   };
   await check(log, 2);
-  await log.group(5).truncatePrefix(1);
+  await log.sublog(5).truncatePrefix(1);
   await log.close();
   const again = await DurableLog.open({ directory });
   context.after(() => again.close());
   await check(again, 3);
-  assert.equal(await again.group(5).append(bytes('another use')), 2, 'an index is never given twice');
+  assert.equal(await again.sublog(5).append(bytes('another use')), 2, 'an index is never given twice');
 });
 
 test('closing makes durable what was appended, refuses what comes later, and can be done twice', async (context) => {

@@ -13,7 +13,7 @@ const HOLDER = join(import.meta.dirname, 'holder.js');
 /** Appends until the journal fails; more than a few segments is a failure of the test. */
 async function appendUntilFailure(opened: TestJournal): Promise<Error & { code?: string }> {
   const appending = (async () => {
-    let index = opened.journal.group(0).tail.index;
+    let index = opened.journal.sublog(0).tail.index;
     for (let bytes = 0; bytes < 4 * SEGMENT_BYTES; bytes += MEBIBYTE)
       await opened.durable(opened.journal.append(makeBatch({ firstIndex: ++index, entryBytes: MEBIBYTE })));
     throw new Error('it never failed');
@@ -43,10 +43,10 @@ test('S56: a directory renamed under an open journal ends it, and opens where it
   renameSync(directory, join(folder, 'after'));
   const failure = await appendUntilFailure(opened);
   assert.equal(failure.code, 'JOURNAL_FAILED');
-  const { index } = opened.journal.group(0).tail;
+  const { index } = opened.journal.sublog(0).tail;
   await assert.rejects(opened.journal.close(), { code: 'JOURNAL_FAILED' });
   const again = await TestJournal.open(join(folder, 'after'));
-  const kept = again.journal.group(0).tail.index;
+  const kept = again.journal.sublog(0).tail.index;
   assert.ok(kept >= 1 && kept <= index);
   await again.journal.close();
 });
@@ -68,7 +68,7 @@ test('S56: a directory that is moved while another takes its place is noticed, a
   const tails = await Promise.all(
     [join(folder, 'moved'), directory].map(async (place) => {
       const { journal } = await TestJournal.open(place);
-      const { index } = journal.group(0).tail;
+      const { index } = journal.sublog(0).tail;
       await journal.close();
       return index;
     }),
@@ -95,7 +95,7 @@ test('S18: the newest segment is missed if anything was in it, and one that was 
   assert.equal(segments.length, 3);
   unlinkSync(join(directory, segments[2] as string));
   const again = await TestJournal.open(directory);
-  assert.equal(again.journal.group(0).tail.index, index);
+  assert.equal(again.journal.sublog(0).tail.index, index);
   await again.journal.close();
   unlinkSync(join(directory, segments[1] as string));
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {
@@ -125,7 +125,7 @@ test('S41: a directory has one owner, whatever becomes of its file LOCK and whic
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1 })));
   await opened.journal.close();
   const { journal } = await TestJournal.open(link);
-  assert.equal(journal.group(0).tail.index, 1);
+  assert.equal(journal.sublog(0).tail.index, 1);
   await journal.close();
 });
 
@@ -162,7 +162,7 @@ test('S28: no descriptors left (EMFILE) is an error with a code, and none is los
     const before = count();
     try { for (;;) held.push(openSync('/dev/null')); } catch {}
     const codes = new Set();
-    for (let spare = 0; spare < 6; spare++) {
+    for (let freeSegment = 0; freeSegment < 6; freeSegment++) {
       for (let round = 0; round < 20; round++) {
         try { await (await open()).close(); codes.add('opened'); } catch (error) { codes.add(error.code); }
       }
@@ -269,6 +269,6 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: index + 1, entryBytes: MEBIBYTE })));
   await opened.journal.close();
   const reopened = await TestJournal.open(directory);
-  assert.equal(reopened.journal.group(0).tail.index, index + 1);
+  assert.equal(reopened.journal.sublog(0).tail.index, index + 1);
   await reopened.journal.close();
 });

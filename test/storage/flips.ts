@@ -34,7 +34,7 @@ export interface Damage {
 export type Verdict = 'refused' | 'corrupt' | 'whole';
 
 interface Written {
-  readonly group: number;
+  readonly sublog: number;
   readonly firstIndex: number;
   readonly bytes: Buffer;
 }
@@ -47,7 +47,7 @@ const REFUSALS = new Set([
   'NOT_FORMATTED',
   'IO_ERROR',
 ]);
-const GROUPS = [0, 7];
+const SUBLOGS = [0, 7];
 const COPIED = new Date(2000, 0, 1);
 
 /** Numbers that follow from a seed, each below `bound`. */
@@ -85,10 +85,10 @@ export class Victim {
     const written: Written[] = [];
     let ticket = opened.journal.saveHardState(0, { term: 1, votedFor: 'ab'.repeat(16) });
     for (let index = 1; index <= batches; index++) {
-      for (const group of GROUPS) {
-        const bytes = makeBatch({ group, firstIndex: index, entryBytes: entryBytes + index });
+      for (const sublog of SUBLOGS) {
+        const bytes = makeBatch({ sublog, firstIndex: index, entryBytes: entryBytes + index });
         ticket = opened.journal.append(bytes);
-        written.push({ group, firstIndex: index, bytes: Buffer.from(bytes) });
+        written.push({ sublog, firstIndex: index, bytes: Buffer.from(bytes) });
       }
       await opened.durable(ticket);
     }
@@ -147,10 +147,10 @@ export class Victim {
 }
 
 /** True if the batch is read as it was written, false if it is refused. */
-async function readsBack({ journal }: TestJournal, { group, firstIndex, bytes }: Written): Promise<boolean> {
+async function readsBack({ journal }: TestJournal, { sublog, firstIndex, bytes }: Written): Promise<boolean> {
   try {
-    const read = await journal.read(group, firstIndex, 1);
-    if (!bytes.equals(read)) throw new Error(`a wrong record at index ${firstIndex} of group ${group}`);
+    const read = await journal.read(sublog, firstIndex, 1);
+    if (!bytes.equals(read)) throw new Error(`a wrong record at index ${firstIndex} of sublog ${sublog}`);
     return true;
   } catch (error) {
     if (error instanceof ScriptoriumError && (error.code === 'CORRUPT' || error.code === 'BEYOND_TAIL')) return false;
@@ -159,7 +159,7 @@ async function readsBack({ journal }: TestJournal, { group, firstIndex, bytes }:
 }
 
 const describe = ({ journal }: TestJournal): string =>
-  JSON.stringify(GROUPS.map((group) => ({ ...journal.group(group), batches: undefined })));
+  JSON.stringify(SUBLOGS.map((sublog) => ({ ...journal.sublog(sublog), batches: undefined })));
 
 function applyDamage(path: string, { kind, at }: Damage): void {
   if (kind === 'cut') {

@@ -13,7 +13,7 @@ if (mode === 'hold') {
   setInterval(() => {}, 60_000);
 } else {
   let durable = 0;
-  for (let index = opened.journal.group(0).tail.index + 1; ; index += 8) {
+  for (let index = opened.journal.sublog(0).tail.index + 1; ; index += 8) {
     const tickets = Array.from({ length: 8 }, (_, at) => opened.journal.append(makeBatch({ firstIndex: index + at })));
     await opened.durable(tickets[3] as number);
     durable = index + 3;

@@ -7,7 +7,7 @@ import { makeBatch, TestJournal } from './temporary.ts';
 
 const { directory, end } = workerData as { directory: string; end: 'exit' | 'throw' | 'leave' };
 const opened = await TestJournal.open(directory);
-let index = opened.journal.group(0).tail.index;
+let index = opened.journal.sublog(0).tail.index;
 let ticket = 0;
 for (let round = 0; round < 20; round++) {
   for (let count = 0; count < 16; count++) {

@@ -41,7 +41,7 @@ test('S54: a detached or empty buffer, and what is no buffer, are refused', asyn
   for (const given of [batch, new Uint8Array(0)]) assert.throws(() => journal.append(given), { code: 'BAD_BATCH' });
   for (const given of [null, undefined, 'bytes', {}, [1, 2, 3], new DataView(new ArrayBuffer(60))])
     assert.throws(() => journal.append(given as Uint8Array));
-  assert.equal(journal.group(0).tail.index, 0);
+  assert.equal(journal.sublog(0).tail.index, 0);
 });
 
 test('S54: reads whose results nobody keeps fill no memory that was given back', async () => {
@@ -84,7 +84,7 @@ test('S55: threads that exit, throw or end their code in the middle of writing l
     for (const [at, directory] of directories.entries()) {
       const { journal } = await TestJournal.open(directory);
       const index = durable[at] as number;
-      assert.ok(index > 0 && journal.group(0).tail.index >= index, `${ends[at]}: ${index}`);
+      assert.ok(index > 0 && journal.sublog(0).tail.index >= index, `${ends[at]}: ${index}`);
       assert.deepEqual(
         Buffer.from(await journal.read(0, index, 1)),
         Buffer.from(makeBatch({ firstIndex: index, entryBytes: 3000 })),
@@ -123,7 +123,7 @@ test('S55: closing twice at once, closing with reads under way, and using what i
   ])
     assert.throws(call, { code: 'CLOSED' });
   const again = await TestJournal.open(directory);
-  assert.equal(again.journal.group(0).tail.index, 200);
+  assert.equal(again.journal.sublog(0).tail.index, 200);
   await again.journal.close();
 });
 

@@ -16,7 +16,7 @@ test('CRC32C has the check value of its definition and continues over pieces', (
 test('what was appended is durable, read back byte for byte, and there again after a restart', async (context) => {
   const directory = join(temporaryDirectory(), 'scribe-1');
   const genesis = makeBatch({ kind: 2, firstIndex: 1 });
-  const first = await freshJournal(directory, { genesis: [genesis], hardState: { group: 0, term: 1 } });
+  const first = await freshJournal(directory, { genesis: [genesis], hardState: { sublog: 0, term: 1 } });
   assert.deepEqual(first.journal.identity, IDENTITY);
   const batches = [genesis];
   let ticket = 0;
@@ -29,7 +29,7 @@ test('what was appended is durable, read back byte for byte, and there again aft
   ticket = first.journal.saveHardState(0, { term: 4, votedFor: 'ab'.repeat(16) });
   ticket = first.journal.saveCommitHint(0, { index: 150, term: 3 });
   await first.durable(ticket);
-  const before = first.journal.group(0);
+  const before = first.journal.sublog(0);
   assert.deepEqual(Buffer.concat([await first.journal.read(0, 1, 1 << 24)]), Buffer.concat(batches));
   await first.journal.close();
   await first.journal.close();
@@ -38,7 +38,7 @@ test('what was appended is durable, read back byte for byte, and there again aft
   context.after(() => second.journal.close());
   assert.equal(second.journal.report.tail, 'clean');
   assert.equal(second.journal.report.sealed, true);
-  assert.deepEqual(second.journal.group(0), before);
+  assert.deepEqual(second.journal.sublog(0), before);
   assert.deepEqual(before, {
     logStart: { index: 0, term: 0 },
     tail: { index: 199, term: 3 },
@@ -64,40 +64,40 @@ test('a suffix is cut at a batch border only, a prefix anywhere, and both surviv
   for (let index = 1; index <= 30; index += 3) first.journal.append(makeBatch({ firstIndex: index, count: 3 }));
   assert.throws(() => first.journal.truncateSuffix(0, 24), { code: 'BAD_OPTION' });
   first.journal.truncateSuffix(0, 25);
-  assert.deepEqual(first.journal.group(0).tail, { index: 24, term: 1 });
+  assert.deepEqual(first.journal.sublog(0).tail, { index: 24, term: 1 });
   first.journal.append(makeBatch({ firstIndex: 25, term: 2 }));
   assert.throws(() => first.journal.truncatePrefix(0, 8, 2), { code: 'BAD_OPTION' });
   await first.durable(first.journal.truncatePrefix(0, 8, 1));
   await assert.rejects(first.journal.read(0, 8, 1), { code: 'RANGE_GONE' });
   assert.deepEqual(Buffer.from(await first.journal.read(0, 9, 1)), Buffer.from(makeBatch({ firstIndex: 7, count: 3 })));
-  const before = first.journal.group(0);
+  const before = first.journal.sublog(0);
   await first.journal.close();
   const second = await TestJournal.open(directory);
   context.after(() => second.journal.close());
-  assert.deepEqual(second.journal.group(0), before);
+  assert.deepEqual(second.journal.sublog(0), before);
   assert.deepEqual(before.logStart, { index: 8, term: 1 });
   assert.deepEqual(before.tail, { index: 25, term: 2 });
   assert.equal(before.bytes, (await second.journal.read(0, 9, 2 ** 20)).length);
   second.journal.truncatePrefix(0, 1000, 7);
-  assert.deepEqual(second.journal.group(0).tail, { index: 1000, term: 7 });
+  assert.deepEqual(second.journal.sublog(0).tail, { index: 1000, term: 7 });
   second.journal.append(makeBatch({ firstIndex: 1001, term: 7 }));
 });
 
-test('groups share the stream and nothing else', async (context) => {
+test('sublogs share the stream and nothing else', async (context) => {
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
-  for (let group = 0; group < 50; group++) {
-    first.journal.append(makeBatch({ group, firstIndex: 1, count: group + 1 }));
-    first.journal.saveHardState(group, { term: group + 1, votedFor: null });
+  for (let sublog = 0; sublog < 50; sublog++) {
+    first.journal.append(makeBatch({ sublog, firstIndex: 1, count: sublog + 1 }));
+    first.journal.saveHardState(sublog, { term: sublog + 1, votedFor: null });
   }
   await first.journal.close();
-  assert.ok(first.journal.stats().syncs < 50, 'one group commit carries many groups');
+  assert.ok(first.journal.stats().syncs < 50, 'one group commit carries many sublogs');
   const second = await TestJournal.open(directory);
   context.after(() => second.journal.close());
-  assert.equal(second.journal.groups().length, 50);
-  for (let group = 0; group < 50; group++) {
-    assert.equal(second.journal.group(group).tail.index, group + 1);
-    assert.equal(second.journal.group(group).hardState.term, group + 1);
+  assert.equal(second.journal.sublogs().length, 50);
+  for (let sublog = 0; sublog < 50; sublog++) {
+    assert.equal(second.journal.sublog(sublog).tail.index, sublog + 1);
+    assert.equal(second.journal.sublog(sublog).hardState.term, sublog + 1);
   }
 });
 
@@ -117,8 +117,8 @@ test('what must not be stored is refused with its code, and nothing changes', as
   assert.throws(() => journal.saveHardState(0, { term: 6, votedFor: '02'.repeat(16) }), { code: 'BAD_OPTION' });
   assert.throws(() => journal.saveHardState(0, { term: 2 ** 53, votedFor: null }), { code: 'BAD_OPTION' });
   assert.throws(() => journal.saveHardState(-1, { term: 9, votedFor: null }), { code: 'BAD_OPTION' });
-  assert.deepEqual(journal.group(0).tail, { index: 1, term: 5 });
-  assert.deepEqual(journal.group(0).hardState, { term: 6, votedFor: '01'.repeat(16) });
+  assert.deepEqual(journal.sublog(0).tail, { index: 1, term: 5 });
+  assert.deepEqual(journal.sublog(0).hardState, { term: 6, votedFor: '01'.repeat(16) });
 });
 
 test('many segments are filled, and all of them are read back', async (context) => {
@@ -156,10 +156,10 @@ test('more than maxPendingBytes waiting for the disk is refused as OVERLOADED, a
   );
   assert.ok(taken >= 7);
   await journal.close();
-  assert.equal(journal.group(0).tail.index, taken);
+  assert.equal(journal.sublog(0).tail.index, taken);
   const again = await TestJournal.open(directory);
   context.after(() => again.journal.close());
-  assert.equal(again.journal.group(0).tail.index, taken);
+  assert.equal(again.journal.sublog(0).tail.index, taken);
 });
 
 test('inspection tells identity, segments, blocks and the verdict without touching the directory', async () => {

@@ -50,7 +50,7 @@ for (const mode of ['append', 'exit'] as const) {
       assert.equal(mode === 'append' ? signal : status, mode === 'append' ? 'SIGKILL' : 0);
       assert.ok(durable > 100);
       const { journal } = await TestJournal.open(directory);
-      assert.ok(journal.group(0).tail.index >= durable);
+      assert.ok(journal.sublog(0).tail.index >= durable);
       assert.deepEqual(Buffer.from(await journal.read(0, durable, 1)), Buffer.from(makeBatch({ firstIndex: durable })));
       await journal.close();
     }
@@ -73,7 +73,7 @@ test('S55: a worker thread that is terminated while it appends and reads leaves 
     await enough;
     await worker.terminate();
     const { journal } = await TestJournal.open(directory);
-    assert.ok(journal.group(0).tail.index >= durable);
+    assert.ok(journal.sublog(0).tail.index >= durable);
     await journal.close();
   }
 });
@@ -107,7 +107,7 @@ test('reads that were asked for before closing are answered, and nothing is poss
   await closing;
   assert.throws(() => opened.journal.append(makeBatch({ firstIndex: 2 })), { code: 'CLOSED' });
   await assert.rejects(opened.journal.read(0, 1, 1), { code: 'CLOSED' });
-  assert.equal(opened.journal.group(0).tail.index, 1);
+  assert.equal(opened.journal.sublog(0).tail.index, 1);
 });
 
 test('what the engine writes while the journal is being opened is reported afterwards, and crashes nothing', async (context) => {

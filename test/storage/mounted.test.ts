@@ -47,7 +47,7 @@ const resize = (directory: string, segments: number): void => {
 async function fill(open: TestJournal): Promise<unknown> {
   for (;;) {
     try {
-      const firstIndex = open.journal.group(0).tail.index + 1;
+      const firstIndex = open.journal.sublog(0).tail.index + 1;
       await open.durable(open.journal.append(makeBatch({ firstIndex, entryBytes: MEBIBYTE })));
     } catch (error) {
       return error;
@@ -70,7 +70,7 @@ test('S27: a full disk refuses batches, keeps votes and reads, and takes batches
   const changes = spaceChanges();
   const full = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
   assertNoSpace(await fill(full));
-  const { index } = full.journal.group(0).tail;
+  const { index } = full.journal.sublog(0).tail;
   assert.ok(index >= 10 && index < 16);
   assertNoSpace(await changes.next());
   assert.equal(full.journal.stats().noSpace, true);
@@ -87,8 +87,8 @@ test('S27: a full disk refuses batches, keeps votes and reads, and takes batches
   await full.durable(full.journal.append(makeBatch({ firstIndex: index + 1, entryBytes: MEBIBYTE })));
   await full.journal.close();
   const again = await TestJournal.open(directory, { allowBuffered: true });
-  assert.equal(again.journal.group(0).tail.index, index + 1);
-  assert.equal(again.journal.group(0).hardState.term, 9);
+  assert.equal(again.journal.sublog(0).tail.index, index + 1);
+  assert.equal(again.journal.sublog(0).hardState.term, 9);
   await again.journal.close();
 });
 
@@ -98,7 +98,7 @@ test('S27: a journal on a full disk is opened, says so, and takes what its reser
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
   const full = await TestJournal.open(directory, { allowBuffered: true });
   await fill(full);
-  const { index } = full.journal.group(0).tail;
+  const { index } = full.journal.sublog(0).tail;
   await full.journal.close();
   const changes = spaceChanges();
   const again = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
@@ -152,7 +152,7 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
   let last = 0;
   await assert.rejects(async () => {
     for (let quiet = 1; ; quiet += 1) {
-      await log.group(quiet).append(entry.subarray(0, 5));
+      await log.sublog(quiet).append(entry.subarray(0, 5));
       for (let count = 0; count < 15; count += 1) last = await log.append(entry);
     }
   }, noSpace);
@@ -171,7 +171,7 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
     }
   };
   for (let count = 0; count < 30; count += 1) await repeated(() => log.append(entry));
-  assert.equal(await repeated(() => log.group(1).append(entry)), 2);
+  assert.equal(await repeated(() => log.sublog(1).append(entry)), 2);
   await log.close();
 });
 
@@ -184,7 +184,7 @@ test('S27: more than a segment holds is taken as a whole, or not at all if the d
   const batches = Array.from({ length: 20 }, (_, at) => makeBatch({ firstIndex: at + 1, entryBytes: MEBIBYTE }));
   assert.throws(() => open.journal.finishAndAppend(Buffer.concat(batches)), noSpace);
   assertNoSpace(await changes.next());
-  assert.equal(open.journal.group(0).tail.index, 0);
+  assert.equal(open.journal.sublog(0).tail.index, 0);
   await open.durable(open.journal.saveHardState(0, { term: 9, votedFor: null }));
   resize(directory, 4);
   assert.equal(await changes.next(), null);

@@ -31,7 +31,7 @@ async function open(context: TestContext, options: Partial<JournalOptions> = {},
     meanwhile();
     return (await open(context, { directory }, directory)).store;
   };
-  const usedLogs = () => journal.groups().filter((group) => journal.group(group).batches > 0).length;
+  const usedLogs = () => journal.sublogs().filter((sublog) => journal.sublog(sublog).batches > 0).length;
   return { store, journal, directory, restart, usedLogs };
 }
 
@@ -63,7 +63,7 @@ describe('objects on a disk', () => {
     assert.deepEqual(indexes(store), [5, 10, 20]);
     store.drop(second);
     const third = await put(store, 30, PROOF, other);
-    assert.equal(journal.groups().filter((group) => group > 0).length, 3, 'an emptied log is used again');
+    assert.equal(journal.sublogs().filter((sublog) => sublog > 0).length, 3, 'an emptied log is used again');
     const again = await restart();
     assert.deepEqual(again.snapshots, store.snapshots);
     assert.deepEqual(indexes(again), [5, 20, 30]);
@@ -151,7 +151,7 @@ describe('objects on a disk', () => {
     const upload = store.begin();
     await store.write(upload, BLOCKS[0]!);
     damage(directory, BLOCKS[0]!);
-    await assert.rejects(journal.read(upload.log.group, 1, 1), { code: 'CORRUPT' });
+    await assert.rejects(journal.read(upload.log.sublog, 1, 1), { code: 'CORRUPT' });
     const descriptor = descriptorOf(snapshotOf(10, BLOCKS.slice(0, 1)));
     await assert.rejects(store.complete(upload, { descriptor, proof: null }), { code: 'CORRUPT' });
     assert.deepEqual(store.all, []);

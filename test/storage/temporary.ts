@@ -27,7 +27,7 @@ export function temporaryDirectory(): string {
 }
 
 export interface BatchShape {
-  readonly group?: number;
+  readonly sublog?: number;
   readonly kind?: number;
   readonly term?: number;
   readonly firstIndex: number;
@@ -38,7 +38,7 @@ export interface BatchShape {
 
 /** A batch built by hand from docs/internals/disk-format.md, sharing no code with the one that ships. */
 export function makeBatch(shape: BatchShape): Uint8Array {
-  const { group = 0, kind = 1, term = 1, firstIndex, count = 1, entryBytes = 32 } = shape;
+  const { sublog = 0, kind = 1, term = 1, firstIndex, count = 1, entryBytes = 32 } = shape;
   const bytes = new Uint8Array(56 + count * (4 + entryBytes));
   const view = new DataView(bytes.buffer);
   for (let entry = 0; entry < count; entry++) {
@@ -49,7 +49,7 @@ export function makeBatch(shape: BatchShape): Uint8Array {
   view.setUint32(0, 0x54414253, true);
   view.setUint8(4, 1);
   view.setUint8(5, kind);
-  view.setBigUint64(8, BigInt(group), true);
+  view.setBigUint64(8, BigInt(sublog), true);
   view.setBigUint64(16, BigInt(term), true);
   view.setBigUint64(24, BigInt(firstIndex), true);
   view.setBigUint64(32, 1_700_000_000_000n, true);

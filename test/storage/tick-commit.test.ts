@@ -22,7 +22,7 @@ class PlayedJournal {
 function play(): { journal: PlayedJournal; commit: TickCommit; log: Appender; durable: number[] } {
   const journal = new PlayedJournal();
   const durable: number[] = [];
-  const log = { group: 0, nextIndex: 1, durableThrough: (index: number) => durable.push(index) };
+  const log = { sublog: 0, nextIndex: 1, durableThrough: (index: number) => durable.push(index) };
   return { journal, commit: new TickCommit(() => journal as unknown as Journal, 1 << 20), log, durable };
 }
 

@@ -92,11 +92,11 @@ test('recent batches are read from memory, older ones from the disk, and both ar
   }
 });
 
-test('batches of several groups are sealed and appended in one call, all or none', async (context) => {
+test('batches of several sublogs are sealed and appended in one call, all or none', async (context) => {
   const opened = await freshJournal(temporaryDirectory());
   const { journal } = opened;
   context.after(() => journal.close());
-  const whole = [1, 2, 3].map((group) => makeBatch({ group, firstIndex: 1, count: group }));
+  const whole = [1, 2, 3].map((sublog) => makeBatch({ sublog, firstIndex: 1, count: sublog }));
   const unsealed = Buffer.concat(whole);
   let offset = 0;
   for (const batch of whole) {

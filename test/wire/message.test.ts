@@ -69,7 +69,7 @@ describe('message codec', () => {
     assert.throws(() => decodeMessage(Buffer.alloc(MAX_FRAME_BYTES + 1)), BAD_FRAME);
   });
 
-  it('N03: refuses unknown types, reserved bits, other groups and a length that is not its own', () => {
+  it('N03: refuses unknown types, reserved bits, other sublogs and a length that is not its own', () => {
     const frame = encodeMessage(MESSAGES.probe);
     const types = new Set<number>(Object.values(MESSAGES).map((known) => encodeMessage(known)[8]!));
     for (let type = 0; type < 256; type += 1) {

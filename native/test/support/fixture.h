@@ -20,7 +20,7 @@ using Bytes = std::vector<uint8_t>;
 inline constexpr char kDirectory[] = "/disk/journal";
 inline constexpr uint64_t kTinySegment = 84 << 10;
 
-inline Bytes MakeBatch(uint64_t group, uint64_t term, uint64_t first_index, uint32_t count, uint32_t entry_bytes,
+inline Bytes MakeBatch(uint64_t sublog, uint64_t term, uint64_t first_index, uint32_t count, uint32_t entry_bytes,
                        uint8_t kind = 1) {
   Bytes bytes(56 + size_t{count} * (4 + entry_bytes));
   uint8_t* at = bytes.data();
@@ -35,7 +35,7 @@ inline Bytes MakeBatch(uint64_t group, uint64_t term, uint64_t first_index, uint
   Store<uint32_t>(at, 0x54414253);
   at[4] = 1;
   at[5] = kind;
-  Store<uint64_t>(at + 8, group);
+  Store<uint64_t>(at + 8, sublog);
   Store<uint64_t>(at + 16, term);
   Store<uint64_t>(at + 24, first_index);
   Store<uint64_t>(at + 32, 1'700'000'000'000);
@@ -91,7 +91,7 @@ inline OpenOptions TinyOpen(WriteMode mode = WriteMode::kSync) {
   options.directory = kDirectory;
   options.max_block_bytes = 64 << 10;
   options.max_pending_bytes = 1 << 20;
-  options.max_spares = 2;
+  options.max_free_segments = 2;
   options.driven_by = DrivenBy::kNobody;
   options.write_mode = mode;
   return options;
@@ -100,11 +100,11 @@ inline OpenOptions TinyOpen(WriteMode mode = WriteMode::kSync) {
 // Everything a journal says about itself, as text; batches are read back through the engine.
 inline std::string Describe(Journal& journal) {
   std::string text;
-  for (const uint64_t group : journal.Groups()) {
+  for (const uint64_t sublog : journal.Sublogs()) {
     uint64_t first = 0;
     uint64_t tail = 0;
-    journal.VisitGroup(group, [&](const GroupLog& log) {
-      text += "group " + std::to_string(group) + " start " + std::to_string(log.log_start().index) + "/" +
+    journal.VisitSublog(sublog, [&](const Sublog& log) {
+      text += "sublog " + std::to_string(sublog) + " start " + std::to_string(log.log_start().index) + "/" +
               std::to_string(log.log_start().term) + " tail " + std::to_string(log.tail().index) + "/" +
               std::to_string(log.tail().term) + " hard " + std::to_string(log.hard_state().term) + "/" +
               ToHex(log.hard_state().voted_for) + " hint " + std::to_string(log.commit_hint().index) + "/" +
@@ -113,7 +113,7 @@ inline std::string Describe(Journal& journal) {
       tail = log.tail().index;
     });
     if (first > tail) continue;
-    Result<ReadPlan> plan = journal.PlanRead(group, first, SIZE_MAX);
+    Result<ReadPlan> plan = journal.PlanRead(sublog, first, SIZE_MAX);
     if (!plan.ok()) return text + "unreadable: " + plan.status().message();
     Bytes bytes(plan.value().bytes);
     if (Status status = journal.Read(plan.value(), bytes.data()); !status.ok()) return text + status.message();
@@ -126,39 +126,39 @@ inline std::string Describe(Journal& journal) {
 class Model {
  public:
   void Append(const Bytes& batch) {
-    Group& group = groups_[Load<uint64_t>(&batch[8])];
+    Expected& sublog = sublogs_[Load<uint64_t>(&batch[8])];
     const auto first = Load<uint64_t>(&batch[24]);
-    group.batches.push_back({first, first + Load<uint32_t>(&batch[40]) - 1, Load<uint64_t>(&batch[16]), batch});
+    sublog.batches.push_back({first, first + Load<uint32_t>(&batch[40]) - 1, Load<uint64_t>(&batch[16]), batch});
   }
-  void HardState(uint64_t group, uint64_t term, const Id128& vote) {
-    groups_[group].hard = std::to_string(term) + "/" + ToHex(vote);
+  void HardState(uint64_t sublog, uint64_t term, const Id128& vote) {
+    sublogs_[sublog].hard = std::to_string(term) + "/" + ToHex(vote);
   }
-  void Hint(uint64_t group, uint64_t index, uint64_t term) {
-    groups_[group].hint = std::to_string(index) + "/" + std::to_string(term);
+  void Hint(uint64_t sublog, uint64_t index, uint64_t term) {
+    sublogs_[sublog].hint = std::to_string(index) + "/" + std::to_string(term);
   }
-  void CutSuffix(uint64_t group, uint64_t from) {
-    auto& batches = groups_[group].batches;
+  void CutSuffix(uint64_t sublog, uint64_t from) {
+    auto& batches = sublogs_[sublog].batches;
     while (!batches.empty() && batches.back().first >= from) batches.pop_back();
   }
-  void CutPrefix(uint64_t group, uint64_t index, uint64_t term) {
-    Group& cut = groups_[group];
+  void CutPrefix(uint64_t sublog, uint64_t index, uint64_t term) {
+    Expected& cut = sublogs_[sublog];
     cut.start_index = index;
     cut.start_term = term;
     while (!cut.batches.empty() && cut.batches.front().last <= index) cut.batches.erase(cut.batches.begin());
   }
-  uint64_t Tail(uint64_t group) { return TailOf(groups_[group]).first; }
-  uint64_t TailTerm(uint64_t group) { return TailOf(groups_[group]).second; }
+  uint64_t Tail(uint64_t sublog) { return TailOf(sublogs_[sublog]).first; }
+  uint64_t TailTerm(uint64_t sublog) { return TailOf(sublogs_[sublog]).second; }
 
   std::string Describe() const {
     std::string text;
-    for (const auto& [number, group] : groups_) {
-      const auto [index, term] = TailOf(group);
-      text += "group " + std::to_string(number) + " start " + std::to_string(group.start_index) + "/" +
-              std::to_string(group.start_term) + " tail " + std::to_string(index) + "/" + std::to_string(term) +
-              " hard " + group.hard + " hint " + group.hint + "\n";
-      if (index <= group.start_index) continue;
+    for (const auto& [number, sublog] : sublogs_) {
+      const auto [index, term] = TailOf(sublog);
+      text += "sublog " + std::to_string(number) + " start " + std::to_string(sublog.start_index) + "/" +
+              std::to_string(sublog.start_term) + " tail " + std::to_string(index) + "/" + std::to_string(term) +
+              " hard " + sublog.hard + " hint " + sublog.hint + "\n";
+      if (index <= sublog.start_index) continue;
       Bytes all;
-      for (const Batch& batch : group.batches) all.insert(all.end(), batch.bytes.begin(), batch.bytes.end());
+      for (const Batch& batch : sublog.batches) all.insert(all.end(), batch.bytes.begin(), batch.bytes.end());
       text +=
           std::to_string(all.size()) + " bytes, crc " + std::to_string(Crc32cPortable(all.data(), all.size())) + "\n";
     }
@@ -170,17 +170,17 @@ class Model {
     uint64_t first, last, term;
     Bytes bytes;
   };
-  struct Group {
+  struct Expected {
     uint64_t start_index = 0, start_term = 0;
     std::string hard = "0/00000000000000000000000000000000";
     std::string hint = "0/0";
     std::vector<Batch> batches;
   };
-  static std::pair<uint64_t, uint64_t> TailOf(const Group& group) {
-    if (group.batches.empty()) return {group.start_index, group.start_term};
-    return {group.batches.back().last, group.batches.back().term};
+  static std::pair<uint64_t, uint64_t> TailOf(const Expected& sublog) {
+    if (sublog.batches.empty()) return {sublog.start_index, sublog.start_term};
+    return {sublog.batches.back().last, sublog.batches.back().term};
   }
-  std::map<uint64_t, Group> groups_;
+  std::map<uint64_t, Expected> sublogs_;
 };
 
 }  // namespace scriptorium::test

@@ -60,8 +60,8 @@ class FullDisk final : public FileSystem {
     if (path.ends_with(kWitnessName)) latch_.Pass();
     if (exhausted_) return FromErrno(EMFILE, "open", path);
     Result<std::unique_ptr<File>> opened = disk_.Open(path, mode, direct);
-    const bool is_spare = path.find("/spare-") != std::string::npos;
-    if (!opened.ok() || (mode != OpenMode::kCreateOrReplace && !copies_ && !is_spare)) return opened;
+    const bool is_free_segment = path.find("/spare-") != std::string::npos;
+    if (!opened.ok() || (mode != OpenMode::kCreateOrReplace && !copies_ && !is_free_segment)) return opened;
     return std::unique_ptr<File>(std::make_unique<FullFile>(*this, std::move(opened.value())));
   }
   Result<std::vector<std::string>> List(const std::string& directory) override { return disk_.List(directory); }

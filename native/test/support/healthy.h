@@ -45,7 +45,7 @@ inline Result<std::unique_ptr<Journal>> Open(FaultFileSystem& disk) {
 // Every batch up to the tail is either what was written or said to be damaged; how many are.
 inline size_t CountDamaged(Journal& journal) {
   uint64_t tail = 0;
-  journal.VisitGroup(0, [&](const GroupLog& log) { tail = log.tail().index; });
+  journal.VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
   size_t damaged = 0;
   for (uint32_t index = 1; index <= tail; ++index) {
     Result<ReadPlan> plan = journal.PlanRead(0, index, 1);

@@ -45,7 +45,7 @@ inline void Verify(FaultFileSystem& disk, const History& history, bool and_go_on
   if (!and_go_on) return;
   uint64_t tail = 0;
   uint64_t term = 0;
-  journal.VisitGroup(0, [&](const GroupLog& log) {
+  journal.VisitSublog(0, [&](const Sublog& log) {
     tail = log.tail().index;
     term = std::max(log.tail().term, log.hard_state().term);
   });

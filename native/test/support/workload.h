@@ -1,4 +1,4 @@
-// One scripted life of a scribe: it formats a directory, opens it and works (votes, batches of three groups,
+// One scripted life of a scribe: it formats a directory, opens it and works (votes, batches of three sublogs,
 // truncations, prefix drops, hints, several blocks to a segment, segments that are let go, used again and cleared of a
 // straggler, closing and opening again) until the end or until something fails. What a full disk has the journal refuse
 // is tried once more and then left out. It keeps what the journal should hold
@@ -148,18 +148,18 @@ class Workload final : private JournalListener {
     if (options_.mode == WriteMode::kRing) journal_->Drive(false);
     return failure_;
   }
-  Status Append(uint64_t group, uint64_t term, uint32_t count, uint32_t entry_bytes) {
-    const Bytes batch = MakeBatch(group, term, model_.Tail(group) + 1, count, entry_bytes);
+  Status Append(uint64_t sublog, uint64_t term, uint32_t count, uint32_t entry_bytes) {
+    const Bytes batch = MakeBatch(sublog, term, model_.Tail(sublog) + 1, count, entry_bytes);
     return Note([&] { return journal_->Append(batch); }, [&] { model_.Append(batch); });
   }
-  Status DropPrefix(uint64_t group) {
-    const uint64_t index = model_.Tail(group);
-    const uint64_t term = model_.TailTerm(group);
+  Status DropPrefix(uint64_t sublog) {
+    const uint64_t index = model_.Tail(sublog);
+    const uint64_t term = model_.TailTerm(sublog);
     return Note(
         [&] {
-          return journal_->TruncatePrefix(group, {index, term});
+          return journal_->TruncatePrefix(sublog, {index, term});
         },
-        [&] { model_.CutPrefix(group, index, term); });
+        [&] { model_.CutPrefix(sublog, index, term); });
   }
   Status Flush() {
     while (journal_->Drive(true)) continue;

@@ -8,7 +8,6 @@ import type {
   Cut,
   CutPlace,
   DamagedRange,
-  GroupState,
   InspectedBlock,
   InspectedLog,
   InspectedSegment,
@@ -16,6 +15,7 @@ import type {
   JournalStats,
   RecoveryReport,
   Repaired,
+  SublogState,
 } from './values.ts';
 
 export interface NativeError extends Error {
@@ -33,18 +33,18 @@ export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
-  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number;
+  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
-  saveHardState(group: number, term: number, votedFor: string | null): number;
-  truncateSuffix(group: number, fromIndex: number): number;
-  truncatePrefix(group: number, index: number, term: number): number;
-  saveCommitHint(group: number, index: number, term: number): number;
-  read(group: number, fromIndex: number, maxBytes: number): Promise<Uint8Array>;
+  saveHardState(sublog: number, term: number, votedFor: string | null): number;
+  truncateSuffix(sublog: number, fromIndex: number): number;
+  truncatePrefix(sublog: number, index: number, term: number): number;
+  saveCommitHint(sublog: number, index: number, term: number): number;
+  read(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array>;
   repair(batch: Uint8Array): number;
   damage(): DamagedRange[];
-  group(group: number): GroupState;
-  groups(): number[];
+  sublog(sublog: number): SublogState;
+  sublogs(): number[];
   limitBlocks(limits: Partial<BlockLimits>): BlockLimits;
   stats(): JournalStats;
   close(): Promise<void>;

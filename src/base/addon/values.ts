@@ -10,7 +10,7 @@ export interface JournalIdentity {
 
 /** Log entries that this disk should hold but cannot read (R29). `repair` restores them from a copy. */
 export interface DamagedRange {
-  readonly group: number;
+  readonly sublog: number;
   /** Index of the first damaged entry. `to` is the index of the last one. */
   readonly from: number;
   readonly to: number;
@@ -30,7 +30,7 @@ export interface HardState {
   readonly votedFor: string | null;
 }
 
-export interface GroupState {
+export interface SublogState {
   /** Index and term of the last entry that was dropped from the start of the log. Both are 0 if none was dropped. */
   readonly logStart: IndexTerm;
   readonly tail: IndexTerm;
@@ -93,7 +93,7 @@ export interface JournalStats {
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** Maximum number of group commits that may be written to the disk at the same time. */
   readonly blocksInFlight: number;
-  readonly spareSegments: number;
+  readonly freeSegments: number;
   /** True if there is no room for another segment file. Writes fail, now or soon, with the error code in `shortage`. */
   readonly noSpace: boolean;
   /** Why there is no room: the disk is full, or file descriptors or memory ran out. Null while there is room. */
@@ -114,11 +114,11 @@ export interface CutPlace {
 
 /** What a damaged journal keeps, and which readable data it loses, if it is cut off at this position. */
 export interface Cut extends CutPlace {
-  readonly keeps: readonly { readonly group: number; readonly tail: IndexTerm }[];
+  readonly keeps: readonly { readonly sublog: number; readonly tail: IndexTerm }[];
   readonly loses: {
     readonly bytes: number;
     readonly blocks: number;
-    readonly batches: readonly { readonly group: number; readonly from: number; readonly to: number }[];
+    readonly batches: readonly { readonly sublog: number; readonly from: number; readonly to: number }[];
     /** True if the lost data includes a record of the scribe's term or vote. */
     readonly votes: boolean;
     /** Names of the journal files from which a repair would remove data. */
@@ -144,7 +144,7 @@ export interface InspectedSegment {
 
 /** A log of a journal. Its entries up to `logStart` were dropped. */
 export interface InspectedLog {
-  readonly group: number;
+  readonly sublog: number;
   readonly logStart: IndexTerm;
   readonly tail: IndexTerm;
   readonly bytes: number;

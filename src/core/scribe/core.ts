@@ -33,10 +33,10 @@ import {
 } from '../types.ts';
 import { decideVote } from '../vote-rule.ts';
 import { ScribeReads } from './donor.ts';
+import { FastPath } from './fast-path.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
 import { HeardLeader, type Leader, tellGone } from './heard-leader.ts';
-import { Lane } from './lane.ts';
 import { ScribeLog } from './log.ts';
 import { OwnMembership } from './own-membership.ts';
 import { ScribeRepair } from './repair.ts';
@@ -127,13 +127,13 @@ export class ScribeCore {
     return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#heard.wakeAt);
   }
 
-  /** Grants a lane, which is valid until the next step. Null unless the scribe just follows a leader, without a gap. */
-  lane(): Lane | null {
+  /** Grants a fast path, which is valid until the next step. Null unless the scribe just follows a leader, without a gap. */
+  fastPath(): FastPath | null {
     const { leader } = this.#heard;
     if (leader?.linked !== true || leader.term !== this.#commit.term || !this.#membership.mayStore) return null;
     if (leader.matched.index !== this.#log.tail.index || !this.#hardState.isDurable) return null;
     if (this.#waitingVotes.length > 0 || this.#fetch.isActive || this.#repair.damaged.length > 0) return null;
-    return new Lane(leader, this.#log, this.#heard, {
+    return new FastPath(leader, this.#log, this.#heard, {
       commit: this.#commit.index,
       committed: (id) => {
         this.#commit = id;

@@ -11,9 +11,9 @@ import type { Persist, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart } 
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
-import type { Lane } from '../../core/scribe/lane.ts';
+import type { FastPath } from '../../core/scribe/fast-path.ts';
 import { type Batch, lastIndex } from '../../core/types.ts';
-import { LaneFrames } from '../../wire/lane-frames.ts';
+import { FastPathFrames } from '../../wire/fast-path-frames.ts';
 import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
 import { SpaceQueue } from './space-queue.ts';
 
@@ -28,7 +28,7 @@ export interface ScribeDriverOptions {
   readonly timing: ScribeOptions;
   readonly clock: Clock;
   send(to: PeerKey, message: Message): boolean;
-  /** Where the lane writes and replies. Without this, `takes` takes no frame. */
+  /** Where the fast path writes and replies. Without this, `takes` takes no frame. */
   readonly frames?: {
     readonly store: Pick<JournalStore, 'writeFrame'>;
     reply(to: PeerKey, frame: Uint8Array): void;
@@ -51,8 +51,8 @@ export class ScribeDriver {
   #repairs: { ticket: number; batch: Batch }[] = [];
   #written = 0;
   #stopped = false;
-  #lane: Lane | null = null;
-  #laneFrames: LaneFrames | null = null;
+  #fastPath: FastPath | null = null;
+  #fastPathFrames: FastPathFrames | null = null;
 
   constructor(options: ScribeDriverOptions) {
     const { store, start, timing, clock } = options;
@@ -63,7 +63,7 @@ export class ScribeDriver {
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  get core(): Omit<ScribeCore, 'step' | 'lane' | 'wakeAt'> {
+  get core(): Omit<ScribeCore, 'step' | 'fastPath' | 'wakeAt'> {
     return this.#core;
   }
 
@@ -78,16 +78,16 @@ export class ScribeDriver {
 
   /** Stores an append that just continues the leader's log. False: nothing has changed; decode the frame and `step`. */
   takes(from: PeerKey, frame: Uint8Array): boolean {
-    const lane = this.#lane ?? this.#openLane();
-    if (lane?.leader.key !== from) return false;
-    const append = this.#laneFrames as LaneFrames;
-    const tail = lane.leader.matched.index;
+    const fastPath = this.#fastPath ?? this.#openFastPath();
+    if (fastPath?.leader.key !== from) return false;
+    const append = this.#fastPathFrames as FastPathFrames;
+    const tail = fastPath.leader.matched.index;
     if (!append.read(frame, tail)) return false;
     try {
       const ticket = this.#options.frames!.store.writeFrame(
         frame,
         tail + append.count,
-        lane.hintOf(append),
+        fastPath.hintOf(append),
         append.term,
       );
       if (ticket === 0) return false;
@@ -96,18 +96,18 @@ export class ScribeDriver {
       this.#giveUp(error);
       return true;
     }
-    lane.appended(append, this.#options.clock.now());
+    fastPath.appended(append, this.#options.clock.now());
     return true;
   }
 
-  #openLane(): Lane | null {
+  #openFastPath(): FastPath | null {
     if (this.#options.frames === undefined || this.#stopped || !this.#space.isClear) return null;
-    this.#lane = this.#core.lane();
-    const leader = this.#lane?.leader;
+    this.#fastPath = this.#core.fastPath();
+    const leader = this.#fastPath?.leader;
     // A term has one leader (R1).
-    if (leader !== undefined && leader.term !== this.#laneFrames?.term)
-      this.#laneFrames = new LaneFrames(leader.term, leader.identity.incarnation);
-    return this.#lane;
+    if (leader !== undefined && leader.term !== this.#fastPathFrames?.term)
+      this.#fastPathFrames = new FastPathFrames(leader.term, leader.identity.incarnation);
+    return this.#fastPath;
   }
 
   /** Reports damaged log entries to the protocol machine (R29), except those truncated or repaired in the meantime. */
@@ -124,15 +124,15 @@ export class ScribeDriver {
     if (done === 0) return;
     const { write } = this.#tickets[done - 1] as { write: number };
     this.#tickets.splice(0, done);
-    if (this.#lane === null) this.step({ kind: 'durable', write, fsyncMicros });
-    else this.#acknowledge(this.#lane, write, fsyncMicros);
+    if (this.#fastPath === null) this.step({ kind: 'durable', write, fsyncMicros });
+    else this.#acknowledge(this.#fastPath, write, fsyncMicros);
   }
 
-  #acknowledge(lane: Lane, write: number, fsyncMicros: number): void {
-    const durable = lane.durable(write, fsyncMicros);
+  #acknowledge(fastPath: FastPath, write: number, fsyncMicros: number): void {
+    const durable = fastPath.durable(write, fsyncMicros);
     if (durable === null) return;
-    const { key, round, leaseMillis } = lane.leader;
-    this.#options.frames!.reply(key, this.#laneFrames!.reply(durable, round, leaseMillis, fsyncMicros));
+    const { key, round, leaseMillis } = fastPath.leader;
+    this.#options.frames!.reply(key, this.#fastPathFrames!.reply(durable, round, leaseMillis, fsyncMicros));
   }
 
   #repairsDurable(ticket: number): void {
@@ -148,13 +148,13 @@ export class ScribeDriver {
 
   stop(): void {
     this.#stopped = true;
-    this.#lane = null;
+    this.#fastPath = null;
     this.#events.clear();
     this.#timer.stop();
   }
 
   #handle(event: ScribeEvent): void {
-    this.#lane = null;
+    this.#fastPath = null;
     let heard: ScribeEvent | null;
     try {
       heard = this.#space.allow(event);

@@ -11,9 +11,9 @@ import {
   type Term,
 } from '../../core/types.ts';
 import type { Journal } from '../../storage/journal.ts';
-import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
-import { APPEND_HEAD_BYTES } from '../../wire/lane-frames.ts';
+import { APPEND_HEAD_BYTES } from '../../wire/fast-path-frames.ts';
 import type { FreeSpace } from './space-queue.ts';
 
 /** The first and the last index of consecutive log entries. */
@@ -110,7 +110,7 @@ export class JournalStore implements LogStore {
   readonly #journal: Journal;
 
   constructor(journal: Journal) {
-    const { logStart, tail, bytes } = journal.group(CLUSTER_GROUP);
+    const { logStart, tail, bytes } = journal.sublog(CLUSTER_SUBLOG);
     this.#journal = journal;
     this.sizes = new LogSizes(logStart.index, tail.index, bytes);
   }
@@ -128,13 +128,13 @@ export class JournalStore implements LogStore {
       case 'append':
         return this.#journal.append(persist.batch.bytes);
       case 'hardState':
-        return this.#journal.saveHardState(CLUSTER_GROUP, persist.hardState);
+        return this.#journal.saveHardState(CLUSTER_SUBLOG, persist.hardState);
       case 'truncateSuffix':
-        return this.#journal.truncateSuffix(CLUSTER_GROUP, persist.from);
+        return this.#journal.truncateSuffix(CLUSTER_SUBLOG, persist.from);
       case 'truncatePrefix':
-        return this.#journal.truncatePrefix(CLUSTER_GROUP, persist.through.index, persist.through.term);
+        return this.#journal.truncatePrefix(CLUSTER_SUBLOG, persist.through.index, persist.through.term);
       case 'commitHint':
-        return this.#journal.saveCommitHint(CLUSTER_GROUP, persist.commit);
+        return this.#journal.saveCommitHint(CLUSTER_SUBLOG, persist.commit);
     }
   }
 
@@ -150,14 +150,14 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    this.#journal.read(CLUSTER_GROUP, from, maxBytes).then(
+    this.#journal.read(CLUSTER_SUBLOG, from, maxBytes).then(
       (bytes) => done(decodeBatches(bytes).filter((batch) => batch.firstIndex + batch.count - 1 <= to)),
       () => done([]),
     );
   }
 
   damage(): readonly IndexRange[] {
-    return this.#journal.damage().filter(({ group }) => group === CLUSTER_GROUP);
+    return this.#journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
   }
 
   admits(batches: number, bytes: number): boolean {
@@ -171,7 +171,7 @@ export class JournalStore implements LogStore {
 
 /** Reads a scribe's state from its journal at startup. The configurations tell whether the scribe is a member (R26). */
 export async function recoverLog(journal: Journal, snapshot: SnapshotBase | null): Promise<ScribeStart> {
-  const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = journal.group(CLUSTER_GROUP);
+  const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = journal.sublog(CLUSTER_SUBLOG);
   const found: FoundConfiguration[] = [];
   for (const index of configurations) {
     const term = termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 0;
@@ -184,7 +184,7 @@ export async function recoverLog(journal: Journal, snapshot: SnapshotBase | null
 /** Read a cluster configuration from the log. Returns null if it is damaged: another scribe then sends a copy (R29). */
 async function readConfiguration(journal: Journal, index: Index): Promise<FoundConfiguration['configuration']> {
   try {
-    const [batch] = decodeBatches(await journal.read(CLUSTER_GROUP, index, 1));
+    const [batch] = decodeBatches(await journal.read(CLUSTER_SUBLOG, index, 1));
     return batch?.configuration ?? null;
   } catch (error) {
     // The journal has verified the checksum, so these bytes are what was written.

@@ -19,7 +19,7 @@ import type { ScribeStatus } from '../../net/status/status.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { freeBytes } from '../../storage/free-space.ts';
 import { Journal, type RecoveryReport } from '../../storage/journal.ts';
-import { CLUSTER_GROUP, type JournalOptions } from '../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG, type JournalOptions } from '../../storage/journal-types.ts';
 import { ObjectStore } from '../../storage/objects/object-store.ts';
 import { PackFiles } from '../../storage/packs/pack-files.ts';
 import { retry } from '../../storage/retry.ts';
@@ -32,12 +32,12 @@ import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
 import { ScribeMetrics } from './metrics.ts';
-import { Intake } from './objects/intake.ts';
-import { Mender } from './objects/mender.ts';
+import { ObjectRepair } from './objects/repair.ts';
 import { ObjectService } from './objects/service.ts';
+import { UploadValidation } from './objects/upload-validation.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { type KeeperOptions, PackKeeper } from './packs/keeper.ts';
-import { PackMender } from './packs/mender.ts';
+import { PackRepair } from './packs/repair.ts';
 import { PackService } from './packs/service.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
@@ -98,9 +98,9 @@ export class ScribeNode {
   readonly #listener: Listener;
   readonly #driver: ScribeDriver;
   readonly #objects: ObjectStore;
-  readonly #mender: Mender;
+  readonly #objectRepair: ObjectRepair;
   readonly #packs: PackKeeper;
-  readonly #packMender: PackMender;
+  readonly #packRepair: PackRepair;
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
@@ -115,9 +115,9 @@ export class ScribeNode {
     listener: Listener;
     driver: ScribeDriver;
     objects: ObjectStore;
-    mender: Mender;
+    objectRepair: ObjectRepair;
     packs: PackKeeper;
-    packMender: PackMender;
+    packRepair: PackRepair;
     logStart: LogStart;
     settings: SettingsLease;
     metrics: ScribeMetrics;
@@ -133,9 +133,9 @@ export class ScribeNode {
     this.#listener = parts.listener;
     this.#driver = parts.driver;
     this.#objects = parts.objects;
-    this.#mender = parts.mender;
+    this.#objectRepair = parts.objectRepair;
     this.#packs = parts.packs;
-    this.#packMender = parts.packMender;
+    this.#packRepair = parts.packRepair;
     this.#logStart = parts.logStart;
     this.#settings = parts.settings;
     this.#device = deviceOf(parts.directory);
@@ -193,12 +193,12 @@ export class ScribeNode {
     });
     let driver: ScribeDriver | null = null;
     let objects: ObjectStore | null = null;
-    let mender: Mender | null = null;
+    let objectRepair: ObjectRepair | null = null;
     let packs: PackKeeper | null = null;
-    let packMender: PackMender | null = null;
+    let packRepair: PackRepair | null = null;
     const mendSoon = (): void => {
-      mender?.soon();
-      packMender?.soon();
+      objectRepair?.soon();
+      packRepair?.soon();
     };
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
@@ -207,7 +207,7 @@ export class ScribeNode {
     const diskTimer = new DiskTimer(options.directory);
     const journalOptions: JournalOptions = {
       // Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros.
-      spareSegments: 16,
+      freeSegments: 16,
       directory: options.directory,
       ...(options.identity === undefined ? {} : { identity: options.identity }),
       ...(options.allowBuffered === undefined ? {} : { allowBuffered: options.allowBuffered }),
@@ -219,11 +219,11 @@ export class ScribeNode {
         logStart?.durable();
       },
       onDamage: (range) => {
-        if (range.group !== CLUSTER_GROUP) {
+        if (range.sublog !== CLUSTER_SUBLOG) {
           log.error({ ...range }, 'a bundle or snapshot is damaged on this disk; it is asked of the other scribes');
           metrics.history.note('fault', { detail: 'an object is damaged on its disk' });
           objects?.damaged();
-          mender?.soon();
+          objectRepair?.soon();
           return;
         }
         log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
@@ -247,8 +247,8 @@ export class ScribeNode {
         log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
         metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
-        mender?.stop();
-        packMender?.stop();
+        objectRepair?.stop();
+        packRepair?.stop();
         objects?.fail(error);
         fail(error);
       },
@@ -300,7 +300,7 @@ export class ScribeNode {
             if (driver !== null) metrics.heard(driver.core);
             packs?.heardLog();
             if (message.kind === 'read') holds.reads(from, message.prev.index);
-            if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
+            if (message.kind === 'readReply' && message.outcome === 'gone') objectRepair?.soon();
             if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
@@ -308,8 +308,8 @@ export class ScribeNode {
             openClientConnection(
               link,
               {
-                objects: new ObjectService(intake, () => mender?.soon(), holds),
-                packs: new PackService(keeper, () => packMender?.soon(), archive.hear),
+                objects: new ObjectService(uploads, () => objectRepair?.soon(), holds),
+                packs: new PackService(keeper, () => packRepair?.soon(), archive.hear),
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
                 probeDisk: () => prober.probe(),
@@ -328,11 +328,11 @@ export class ScribeNode {
       // that it has the log: once it is a voter, the scribes that it replaces may go.
       const isJoining = (): boolean => driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
       const awaitsCopies = (): boolean =>
-        (mender?.hasBundles === false || packMender?.hasCaughtUp === false) && isJoining();
+        (objectRepair?.hasBundles === false || packRepair?.hasCaughtUp === false) && isJoining();
       driver = new ScribeDriver({
         store: logStore,
-        start: await recoverLog(journal, store.atStart(journal.group(CLUSTER_GROUP).logStart.index)),
-        timing: scribeTiming(options, journal.group(CLUSTER_GROUP).hardState.term),
+        start: await recoverLog(journal, store.atStart(journal.sublog(CLUSTER_SUBLOG).logStart.index)),
+        timing: scribeTiming(options, journal.sublog(CLUSTER_SUBLOG).hardState.term),
         clock: systemClock,
         send: (to, message) => {
           if (message.kind !== 'appendReply' || !awaitsCopies()) return links.send(to, message);
@@ -364,17 +364,22 @@ export class ScribeNode {
       });
       logStart.moveUp();
       const { core } = driver;
-      const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
+      const uploads: UploadValidation = new UploadValidation({
+        store,
+        core,
+        logStart,
+        history: metrics.history,
+      });
       const others = () => membersOf(core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
       const mending = {
         access: { clusterId, security: opened.security },
         log,
         peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
       };
-      mender = new Mender({
+      objectRepair = new ObjectRepair({
         ...mending,
-        intake,
-        logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
+        uploads,
+        logStart: () => journal.sublog(CLUSTER_SUBLOG).logStart.index,
         tail: () => core.tail.index,
       });
       const start = logStart;
@@ -385,10 +390,11 @@ export class ScribeNode {
         mayStore: () => core.mayStore,
         reached: () => Math.min(core.commit.index, core.durableTail.index),
         ...coldByLog(core),
-        spareBytes: async () => start.spareForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
+        headroomBytes: async () =>
+          start.headroomForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
       });
       packs = keeper;
-      packMender = new PackMender({ ...mending, keeper, isJoining });
+      packRepair = new PackRepair({ ...mending, keeper, isJoining });
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });
       const call = (workers: readonly string[]): void => {
@@ -404,9 +410,9 @@ export class ScribeNode {
         listener,
         driver,
         objects,
-        mender,
+        objectRepair,
         packs,
-        packMender,
+        packRepair,
         logStart,
         settings,
         metrics,
@@ -419,7 +425,7 @@ export class ScribeNode {
       });
       void metrics.start(core, () => {
         start.moveUp();
-        keeper.measured(start.spareForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
+        keeper.measured(start.headroomForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
       });
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
@@ -427,8 +433,8 @@ export class ScribeNode {
       log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
       return node;
     } catch (error) {
-      mender?.stop();
-      packMender?.stop();
+      objectRepair?.stop();
+      packRepair?.stop();
       driver?.stop();
       await begun?.close();
       await packs?.stop();
@@ -451,7 +457,7 @@ export class ScribeNode {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
     const { newest } = this.#objects;
-    const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
+    const { logStart, bytes: logBytes } = this.#journal.sublog(CLUSTER_SUBLOG);
     const { fileSystem, directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
       this.#journal.stats();
     const state = this.#driver.stopped ? 'failed' : standing;
@@ -483,8 +489,8 @@ export class ScribeNode {
       damaged,
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
-      objects: this.#mender.status(),
-      packs: this.#packMender.status(),
+      objects: this.#objectRepair.status(),
+      packs: this.#packRepair.status(),
       links: this.#links.status(),
       ...this.#timing,
       history: this.metrics.history.status(),
@@ -500,8 +506,8 @@ export class ScribeNode {
    */
   async stop(): Promise<void> {
     this.#search.stop();
-    this.#mender.stop();
-    this.#packMender.stop();
+    this.#objectRepair.stop();
+    this.#packRepair.stop();
     this.metrics.stop();
     this.#driver.stop();
     await this.#links.close();

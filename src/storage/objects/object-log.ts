@@ -19,14 +19,14 @@ const TERM = 1;
 const stage = new BatchStage();
 
 export class ObjectLog {
-  readonly group: number;
+  readonly sublog: number;
   readonly #journal: Journal;
   readonly #firstIndex: number;
   #nextIndex: number;
 
-  constructor(journal: Journal, group: number) {
-    const { logStart, tail } = journal.group(group);
-    this.group = group;
+  constructor(journal: Journal, sublog: number) {
+    const { logStart, tail } = journal.sublog(sublog);
+    this.sublog = sublog;
     this.#journal = journal;
     this.#firstIndex = logStart.index + 1;
     this.#nextIndex = tail.index + 1;
@@ -40,7 +40,7 @@ export class ObjectLog {
   get damage(): number[] {
     return this.#journal
       .damage()
-      .filter(({ group }) => group === this.group)
+      .filter(({ sublog }) => sublog === this.sublog)
       .flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, step) => from + step - this.#firstIndex));
   }
 
@@ -57,7 +57,13 @@ export class ObjectLog {
 
   /** Replaces a damaged block or page, and returns its ticket. Throws like `Journal.repair`. */
   repairPart(part: number, bytes: Uint8Array): number {
-    const place = { group: this.group, term: TERM, firstIndex: this.#firstIndex + part, timestampMillis: 0, count: 1 };
+    const place = {
+      sublog: this.sublog,
+      term: TERM,
+      firstIndex: this.#firstIndex + part,
+      timestampMillis: 0,
+      count: 1,
+    };
     const body = encodeEntry(entryOf(PART, bytes));
     return this.#journal.repair(encodeBatch({ ...place, kind: 'command', body }).bytes);
   }
@@ -85,18 +91,18 @@ export class ObjectLog {
 
   /** Drops all entries. Throws like `Journal.truncatePrefix`. */
   drop(): void {
-    if (!this.isEmpty) this.#journal.truncatePrefix(this.group, this.#nextIndex - 1, TERM);
+    if (!this.isEmpty) this.#journal.truncatePrefix(this.sublog, this.#nextIndex - 1, TERM);
   }
 
   async #read(index: number): Promise<Uint8Array> {
-    return new BatchCursor(await this.#journal.read(this.group, index, 1)).next() ?? new Uint8Array(0);
+    return new BatchCursor(await this.#journal.read(this.sublog, index, 1)).next() ?? new Uint8Array(0);
   }
 
   /** A batch for each entry, since the journal finds and repairs damage by batches. */
   #append(kind: number, entries: readonly Uint8Array[]): number {
     stage.clear();
     for (const [step, bytes] of entries.entries()) {
-      stage.begin(this.group, TERM, this.#nextIndex + step);
+      stage.begin(this.sublog, TERM, this.#nextIndex + step);
       stage.add(entryOf(kind, bytes));
     }
     stage.close();

@@ -15,7 +15,7 @@ import {
 } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { Journal } from '../journal.ts';
-import { CLUSTER_GROUP } from '../journal-types.ts';
+import { CLUSTER_SUBLOG } from '../journal-types.ts';
 import { ObjectLog } from './object-log.ts';
 import { findObjects, type StoredObject, storedObject } from './stored-objects.ts';
 
@@ -66,7 +66,7 @@ export class ObjectStore {
   readonly #objects = new Map<ObjectId, StoredObject>();
   readonly #uploads = new Set<Upload>();
   /** The logs that are in use, also by what is to be dropped. */
-  readonly #taken = new Set([CLUSTER_GROUP]);
+  readonly #taken = new Set([CLUSTER_SUBLOG]);
   /** Logs that the journal has refused to drop, for lack of space. */
   readonly #garbage = new Set<ObjectLog>();
   #unknown: readonly ObjectLog[] = [];
@@ -79,7 +79,7 @@ export class ObjectStore {
   static async open(journal: Journal): Promise<ObjectStore> {
     const { objects, unfinished, unknown } = await findObjects(journal);
     const store = new ObjectStore(journal);
-    for (const { group } of [...objects.map(({ log }) => log), ...unfinished, ...unknown]) store.#taken.add(group);
+    for (const { sublog } of [...objects.map(({ log }) => log), ...unfinished, ...unknown]) store.#taken.add(sublog);
     store.#unknown = unknown;
     for (const log of unfinished) store.#free(log);
     // Of two copies, the last one stays: one with a proof, and else the one with less damage.
@@ -125,10 +125,10 @@ export class ObjectStore {
   begin(): Upload {
     if (this.#uploads.size >= MAX_UPLOADS)
       throw new ScriptoriumError('OVERLOADED', `this scribe is already receiving ${MAX_UPLOADS} objects`);
-    let group = CLUSTER_GROUP;
-    while (this.#taken.has(group)) group++;
-    const upload = { log: new ObjectLog(this.#journal, group), sums: new BlockSums() };
-    this.#taken.add(group);
+    let sublog = CLUSTER_SUBLOG;
+    while (this.#taken.has(sublog)) sublog++;
+    const upload = { log: new ObjectLog(this.#journal, sublog), sums: new BlockSums() };
+    this.#taken.add(sublog);
     this.#uploads.add(upload);
     return upload;
   }
@@ -250,7 +250,7 @@ export class ObjectStore {
 
   /** A snapshot at the start of the log was proven, even if damage has taken its proof. */
   get #unproven(): readonly Readonly<StoredObject>[] {
-    const logStart = this.#journal.group(CLUSTER_GROUP).logStart.index;
+    const logStart = this.#journal.sublog(CLUSTER_SUBLOG).logStart.index;
     const isNeeded = ({ snapshot, damage }: StoredObject) => snapshot?.id.index === logStart && damage.length > 0;
     return this.all.filter((object) => object.snapshot !== null && object.proof === null && !isNeeded(object));
   }
@@ -289,7 +289,7 @@ export class ObjectStore {
     try {
       log.drop();
       this.#garbage.delete(log);
-      this.#taken.delete(log.group);
+      this.#taken.delete(log.sublog);
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
       this.#garbage.add(log);

@@ -2,7 +2,7 @@
 import { type Descriptor, idOf, type Label, manifestOf, type ObjectId, type Proof } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { Journal } from '../journal.ts';
-import { CLUSTER_GROUP } from '../journal-types.ts';
+import { CLUSTER_SUBLOG } from '../journal-types.ts';
 import { ObjectLog } from './object-log.ts';
 
 /** An object that is complete and durable. */
@@ -37,9 +37,9 @@ export interface FoundObjects {
 /** Rejects like `ObjectLog.readLabel`. */
 export async function findObjects(journal: Journal): Promise<FoundObjects> {
   const found: FoundObjects = { objects: [], unfinished: [], unknown: [] };
-  for (const group of journal.groups()) {
-    const log = new ObjectLog(journal, group);
-    if (group === CLUSTER_GROUP || log.isEmpty) continue;
+  for (const sublog of journal.sublogs()) {
+    const log = new ObjectLog(journal, sublog);
+    if (sublog === CLUSTER_SUBLOG || log.isEmpty) continue;
     const label = await log.readLabel();
     if (typeof label === 'string') found[label].push(log);
     else found.objects.push(storedObject(log, label));

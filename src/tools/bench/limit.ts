@@ -1,6 +1,6 @@
 /** Finds what limits one load. */
 import { formatCounted, formatMicros, formatShare } from '../../base/format.ts';
-import type { ClusterFigures } from './hosts/survey.ts';
+import type { ClusterFigures } from './hosts/profile.ts';
 import type { BenchReport, Limit } from './report.ts';
 
 /** Processors that are busy for this share of the time are the limit. */

@@ -6,7 +6,7 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
-import type { ClusterFigures, Survey } from './hosts/survey.ts';
+import type { ClusterFigures, HostProfile } from './hosts/profile.ts';
 import type { ReaderFigures } from './reader.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
 
@@ -64,7 +64,7 @@ export interface MeasureOptions extends LoadOptions {
   readonly valueBytes: number;
   readonly entropy?: number;
   readonly diskAlone?: DiskAlone | null;
-  readonly survey?: Survey | undefined;
+  readonly hostProfile?: HostProfile | undefined;
 }
 
 /** Measures calls of `target` while it watches the system that answers them. */
@@ -78,7 +78,7 @@ export async function measureTarget<Answer>(
   let cpuBefore = 0;
   let writtenBefore = system.written();
   let startMillis = 0;
-  let endWatch = undefined as ReturnType<Survey['watch']> | undefined;
+  let endWatch = undefined as ReturnType<HostProfile['watch']> | undefined;
   using watch = new SystemSampler(system);
   const result = await runLoad(target, {
     ...options,
@@ -88,7 +88,7 @@ export async function measureTarget<Answer>(
       writtenBefore = system.written();
       startMillis = performance.now();
       watch.start();
-      endWatch = options.survey?.watch();
+      endWatch = options.hostProfile?.watch();
       options.onStart?.();
     },
     onProgress: (recorder, second) => {

@@ -4,7 +4,7 @@ import type { ReadBack } from '../load/readback.ts';
 import type { Recorder } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
-import type { Survey } from './hosts/survey.ts';
+import type { HostProfile } from './hosts/profile.ts';
 import { limitOfStep } from './limit.ts';
 import { Reader } from './reader.ts';
 import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
@@ -39,7 +39,7 @@ export interface RunOptions {
   /** Directory on the disk that is measured alone; null if the disk is not known. */
   readonly diskDirectory: string | null;
   /** Looks at the hosts of a running cluster. */
-  readonly surveyHosts?: (() => Promise<Survey>) | undefined;
+  readonly profileHosts?: (() => Promise<HostProfile>) | undefined;
   /** Other stores to measure in turn with the first. */
   readonly others: readonly Subject[];
   /** Whether a reader follows the log of the first store. */
@@ -61,10 +61,10 @@ export async function runSteps(subject: Subject, options: RunOptions): Promise<B
     for (const [number, step] of steps.entries()) {
       if (signal.aborted && reports.length > 0) break;
       onStep(step, number + 1, subject.mode);
-      const survey = await options.surveyHosts?.();
+      const hostProfile = await options.profileHosts?.();
       const diskAlone: DiskAlone | null =
         diskDirectory === null || signal.aborted
-          ? (survey?.diskAlone ?? null)
+          ? (hostProfile?.diskAlone ?? null)
           : await measureDiskAlone(diskDirectory, DISK_SECONDS);
       const calls = { ...step, entropy };
       const measured = { ...options, ...step, mode: subject.mode, diskAlone };
@@ -72,7 +72,7 @@ export async function runSteps(subject: Subject, options: RunOptions): Promise<B
       const onStart = (): void => reader?.start(performance.now());
       const report = await measureTarget(subject.system, reader?.watch(target, step) ?? target, {
         ...measured,
-        survey,
+        hostProfile,
         onStart,
       });
       const limit = limitOfStep(report);

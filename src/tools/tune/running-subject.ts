@@ -6,12 +6,12 @@ import { overrideSettings } from '../../net/rpc/settings.ts';
 import { askEach, scribesAmong, workerIn } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
-import { type SurveyOptions, surveyor } from '../bench/hosts/survey.ts';
+import { type HostProfileOptions, hostProfiler } from '../bench/hosts/profile.ts';
 import { fillerTarget } from '../bench/subjects/filler.ts';
 import { joinCluster } from '../bench/target-cluster.ts';
 import { JOURNAL_SETTINGS, ownerOf, type Setting, type Subject, WORKER_SETTINGS } from './subject.ts';
 
-interface RunningOptions extends SurveyOptions {
+interface RunningOptions extends HostProfileOptions {
   readonly contacts: Contacts;
   readonly tls: string | undefined;
   readonly valueBytes: number;
@@ -100,7 +100,7 @@ export async function runningSubject(options: RunningOptions): Promise<Subject> 
     kind: 'cluster',
     system: cluster,
     settings: [...WORKER_SETTINGS, ...JOURNAL_SETTINGS],
-    survey: surveyor(contacts, options),
+    hostProfile: hostProfiler(contacts, options),
     async prepare({ batch }, setting) {
       await overrides.set(setting);
       return fillerTarget(cluster, { batch, valueBytes, entropy: 1 });

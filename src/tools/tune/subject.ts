@@ -7,7 +7,7 @@ import { markProven, storeSnapshot } from '../../net/rpc/snapshots.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { WorkerNode } from '../../start-worker.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { Survey } from '../bench/hosts/survey.ts';
+import type { HostProfile } from '../bench/hosts/profile.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
 import type { TargetCluster } from '../bench/target-cluster.ts';
@@ -37,7 +37,7 @@ export interface Subject {
   /** Returns what to measure, after applying a setting; null: the defaults. All other options have their defaults. */
   prepare(load: Load, setting: Setting | null): Promise<Target<unknown>>;
   /** Looks at the hosts. Only for a running cluster, whose defaults are the settings that it was started with. */
-  survey?(): Promise<Survey>;
+  hostProfile?(): Promise<HostProfile>;
   close(): Promise<void>;
 }
 

@@ -7,7 +7,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { median } from '../../base/median.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
-import type { ClusterFigures, Survey } from '../bench/hosts/survey.ts';
+import type { ClusterFigures, HostProfile } from '../bench/hosts/profile.ts';
 import { limitOfStep } from '../bench/limit.ts';
 import { failedCalls, type Limit, measureTarget } from '../bench/report.ts';
 import type { Latencies } from '../load/latencies.ts';
@@ -218,8 +218,8 @@ class Tuning {
     const { subject, goal, valueBytes, seconds } = this.#options;
     const environment = await describeEnvironment(subject.system); // before the load raises the load average
     const before = await this.#diskAlone();
-    const survey = await subject.survey?.();
-    this.#fitWindowTo(survey?.figures.allows.latencyMicros ?? 0);
+    const hostProfile = await subject.hostProfile?.();
+    this.#fitWindowTo(hostProfile?.figures.allows.latencyMicros ?? 0);
     this.#start = performance.now();
     const others = new OtherPrograms(subject.system.pids);
     this.#tell('warming up');
@@ -256,8 +256,8 @@ class Tuning {
       valueBytes,
       points,
       choice,
-      limit: await this.#limitOf({ outstanding, batch }, survey),
-      ...(survey !== undefined && { cluster: survey.figures }),
+      limit: await this.#limitOf({ outstanding, batch }, hostProfile),
+      ...(hostProfile !== undefined && { cluster: hostProfile.figures }),
       ...(await this.#compareSettings({ outstanding, batch })),
       othersShare: others.share,
       diskAlone: { before, after: await this.#diskAlone() },
@@ -276,7 +276,7 @@ class Tuning {
     return directory === null ? null : await this.#attempt(() => measureDiskAlone(directory, DISK_SECONDS));
   }
 
-  #limitOf(load: Load, survey: Survey | undefined): Promise<Limit | null> {
+  #limitOf(load: Load, hostProfile: HostProfile | undefined): Promise<Limit | null> {
     const { subject, seconds, valueBytes } = this.#options;
     const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
     return this.#attempt(async () => {
@@ -285,7 +285,7 @@ class Tuning {
       return limitOfStep(
         await measureTarget(subject.system, target, {
           ...options,
-          ...(survey && { survey, workload: 'filler' }),
+          ...(hostProfile && { hostProfile, workload: 'filler' }),
           seconds: window,
         }),
       );

@@ -14,7 +14,7 @@ export class BatchStage {
   #end = 0;
   #start = 0;
   #count = 0;
-  #group = 0;
+  #sublog = 0;
   #term = 0;
   #firstIndex = 0;
 
@@ -32,12 +32,12 @@ export class BatchStage {
     return this.#end - this.#start;
   }
 
-  begin(group: number, term: number, firstIndex: number): void {
+  begin(sublog: number, term: number, firstIndex: number): void {
     this.close();
     this.#reserve(BATCH_HEADER_BYTES);
     this.#start = this.#end;
     this.#end += BATCH_HEADER_BYTES;
-    this.#group = group;
+    this.#sublog = sublog;
     this.#term = term;
     this.#firstIndex = firstIndex;
   }
@@ -63,7 +63,7 @@ export class BatchStage {
     if (this.#count === 0) return;
     writeBatchHeader(this.#bytes, this.#start, this.batchBytes, {
       kind: 'command',
-      group: this.#group,
+      sublog: this.#sublog,
       term: this.#term,
       firstIndex: this.#firstIndex,
       timestampMillis: 0,

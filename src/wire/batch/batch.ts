@@ -3,7 +3,7 @@
  * Readers reject a batch with a wrong checksum or structure (BAD_BATCH, R29). All integers are little-endian.
  *
  *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
- *    8 u64 group         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
+ *    8 u64 sublog         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
  *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
  *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`.
  */
@@ -44,7 +44,7 @@ const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 export interface BatchHeader {
   readonly kind: BatchKind;
   /** Number of the log that the batch belongs to. Default 0, the only log that is sent over the network. */
-  readonly group?: number;
+  readonly sublog?: number;
   readonly term: Term;
   readonly firstIndex: Index;
   readonly timestampMillis: number;
@@ -77,7 +77,7 @@ export function encodeBatch(parts: BatchParts): Batch {
 }
 
 /** Puts a batch header before the entries in `writer` without copying them. BATCH_HEADROOM_BYTES must be free there. */
-export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'group' | 'count'>): Batch {
+export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'sublog' | 'count'>): Batch {
   const { count, section } = writer.take();
   checkBodyBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
@@ -106,11 +106,11 @@ export function writeBatchHeader(
   bytes: Uint8Array,
   offset: number,
   byteLength: number,
-  { kind, group = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
+  { kind, sublog = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
 ): void {
   putU32(bytes, offset, MAGIC);
   putU32(bytes, offset + 4, VERSION | (KINDS.indexOf(kind) << 8));
-  putU64(bytes, offset + 8, group);
+  putU64(bytes, offset + 8, sublog);
   putU64(bytes, offset + 16, term);
   putU64(bytes, offset + 24, firstIndex);
   putU64(bytes, offset + 32, timestampMillis);
@@ -151,7 +151,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   if (reader.u8() !== VERSION) throw badBatch('it is of another version');
   const kind = KINDS[reader.u8()];
   if (kind === undefined || reader.u16() !== 0) throw badBatch('its kind or flags are unknown');
-  if (integer(reader) !== 0) throw badBatch('it is of a group this build does not serve');
+  if (integer(reader) !== 0) throw badBatch('it is of a sublog this build does not serve');
   const term = integer(reader);
   const firstIndex = integer(reader);
   const timestampMillis = integer(reader);

@@ -16,7 +16,7 @@ import {
 
 export const ENTRY_HEADER_BYTES = 4;
 const HAS_SESSION = 0x8000_0000;
-const MAX_SPARE_BYTES = 4096;
+const MAX_UNUSED_BYTES = 4096;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** Builds an entry section (an encoded list of entries) in a growing buffer. `take` returns it without copying. */
@@ -80,7 +80,7 @@ export class EntryWriter {
 
   take(): { readonly count: number; readonly section: Uint8Array } {
     // If the log entries fill less than half of a large buffer, copy them to a smaller one: they may be kept for long.
-    if (this.#bytes.length > Math.max(MAX_SPARE_BYTES, this.#end * 2)) this.#move(this.#end);
+    if (this.#bytes.length > Math.max(MAX_UNUSED_BYTES, this.#end * 2)) this.#move(this.#end);
     const taken = { count: this.#count, section: this.#bytes.subarray(this.#headroomBytes, this.#end) };
     this.#bytes = NO_BYTES;
     this.#end = this.#headroomBytes;

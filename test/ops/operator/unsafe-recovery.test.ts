@@ -16,7 +16,7 @@ import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journa
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import { inspectDirectory } from '../../../src/storage/journal.ts';
-import { CLUSTER_GROUP } from '../../../src/storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import { decodeBatch, encodeConfigurationBatch } from '../../../src/wire/batch/batch.ts';
 import { run, start } from '../../cli/program.ts';
 import { alter } from '../../e2e/inspection.ts';
@@ -84,7 +84,7 @@ async function assertRecovered(lost: Lost, into: string, last: number): Promise<
   try {
     for (let index = 2; index <= last; index += 1)
       assert.deepEqual(await journal.read(0, index, 1), lost.entries[index - 2], `entry ${index}`);
-    const { tail, hardState, configurations } = journal.group(0);
+    const { tail, hardState, configurations } = journal.sublog(0);
     assert.ok(tail.term === 4 && tail.index >= last + 2 ** 32, 'the indexes leap');
     assert.deepEqual(configurations, [1, last + 1]);
     assert.equal(hardState.term, 4, 'above all that survivors know');
@@ -150,9 +150,9 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
   });
   const { logs } = await inspectDirectory(join(into, 'a'));
   assert.deepEqual(
-    logs.map(({ group, logStart, tail }) => [group, logStart.index, tail.index]),
+    logs.map(({ sublog, logStart, tail }) => [sublog, logStart.index, tail.index]),
     [
-      [CLUSTER_GROUP, 5, tail.index],
+      [CLUSTER_SUBLOG, 5, tail.index],
       [1, 0, BLOCKS.length + 3], // the snapshot, its checksums and two labels
     ],
   );

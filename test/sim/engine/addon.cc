@@ -106,7 +106,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     (void)queue_->TakeSubmitted();  // Of the trial.
     if (bug_ == Bug::kTears) CutDamagedTail();
     Napi::Object log;
-    journal_->VisitGroup(0, [&](const GroupLog& group) { log = addon::ToObject(info.Env(), group); });
+    journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog); });
     return log;
   }
 
@@ -114,7 +114,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     for (;;) {
       const std::vector<DamagedRange> damage = journal_->Damage();
       uint64_t tail = 0;
-      journal_->VisitGroup(0, [&](const GroupLog& group) { tail = group.tail().index; });
+      journal_->VisitSublog(0, [&](const Sublog& sublog) { tail = sublog.tail().index; });
       if (damage.empty() || damage.back().to != tail) return;
       if (!journal_->TruncateSuffix(0, damage.back().from).ok()) return;
     }

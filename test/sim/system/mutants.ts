@@ -49,7 +49,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'rot',
     caughtBy: 'rot-never-repaired',
     seed: 1,
-    patches: [{ file: 'node/scribe/objects/mender.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
+    patches: [{ file: 'node/scribe/objects/repair.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
   },
   {
     name: 'a scribe keeps no history behind a snapshot',

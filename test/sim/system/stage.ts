@@ -1,6 +1,6 @@
 /** The parts of which scenarios are made: a cluster under load, and its faults. */
 import { crc32 } from 'node:zlib';
-import { CLUSTER_GROUP } from '../../../src/storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import type { Random } from '../../../src/tools/stress/random.ts';
 import { BATCH_HEADER_BYTES } from '../../../src/wire/batch/batch.ts';
 import { demand } from '../violation.ts';
@@ -93,7 +93,7 @@ export async function replaceScribe(
   cluster.scribes[position] = fresh;
 }
 
-const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
+const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_SUBLOG);
 
 /** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
 export async function dropLog({ world, cluster }: Stage): Promise<void> {
@@ -102,7 +102,7 @@ export async function dropLog({ world, cluster }: Stage): Promise<void> {
 }
 
 export const objectsOn = (cluster: Cluster, scribe: Scribe): StoredBatch[] =>
-  cluster.diskOf(scribe).durable.batches.filter(({ group }) => group !== CLUSTER_GROUP);
+  cluster.diskOf(scribe).durable.batches.filter(({ sublog }) => sublog !== CLUSTER_SUBLOG);
 
 /** Larger entries of objects are blocks of snapshots. Smaller ones may also describe an object. */
 const SMALL_BYTES = 20_000;
@@ -118,7 +118,7 @@ export function rotObjects({ world, random, cluster }: Stage): void {
       return position !== keeper && random.chance(0.8);
     });
     for (const batch of hit) if (batch.damage === 'none') batch.damage = 'hidden';
-    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ group, from }) => `${group}/${from}`)}`);
+    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ sublog, from }) => `${sublog}/${from}`)}`);
   }
 }
 

@@ -12,7 +12,7 @@ import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
 import { UNLESS_REMOVED, whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
-import { type Survey, survey } from '../../../src/tools/stress/fleet/survey.ts';
+import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
 
 /** This machine, with a shell in place of ssh. */
 const hostAt = (root: string): Host =>
@@ -73,16 +73,16 @@ test('a disk to which another program writes is left alone, and an nft that is r
   const posing = { stat, nft: 'exit 1', sudo: 'exit 1' };
   for (const [name, text] of Object.entries(posing)) writeFileSync(join(root, name), text, { mode: 0o755 });
   const run = (script: string) => runCommand('sh', '-c', `PATH=${root}:$PATH\n${script}`);
-  const surveyed = () => survey({ root, run } as unknown as Host, { servers: [] } as unknown as Fleet);
+  const inventory = () => takeInventory({ root, run } as unknown as Host, { servers: [] } as unknown as Fleet);
   await using _own = await open(join(root, 'journal'), 'w');
-  const alone = await surveyed();
+  const alone = await inventory();
   assert.deepEqual([alone.diskObstacle, alone.tools.includes('nft')], [null, false]);
   await using _others = await open(join(disk, 'a database'), 'w');
-  assert.match((await surveyed()).diskObstacle ?? '', /another program writes to the same disk .*a database/);
+  assert.match((await inventory()).diskObstacle ?? '', /another program writes to the same disk .*a database/);
 });
 
 test('the root file system is neither filled nor frozen, and the own machine is not rebooted', async () => {
-  const real = await survey(hostAt('/etc'), { servers: [] } as unknown as Fleet);
+  const real = await takeInventory(hostAt('/etc'), { servers: [] } as unknown as Fleet);
   const here = { ...real, sudo: '', tools: ['flock', 'setsid', 'fallocate', 'fsfreeze', 'reboot'] };
   const choose = (fault: FaultName) => () =>
     chooseFaults([here], { faults: [fault], allowReboot: true, onLeftOut() {} });
@@ -93,7 +93,7 @@ test('the root file system is neither filled nor frozen, and the own machine is 
 });
 
 test('by default, what a host cannot do is left out with its reason', () => {
-  const able: Survey = {
+  const able: Inventory = {
     host: hostAt('/mnt/nvme'),
     sudo: '',
     tools: ['flock', 'setsid', 'nft', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'],
@@ -103,7 +103,7 @@ test('by default, what a host cannot do is left out with its reason', () => {
     devices: new Map([['eth0', '']]),
     isOwnMachine: false,
   };
-  const leftOut = (last: Survey, allowReboot: boolean): string => {
+  const leftOut = (last: Inventory, allowReboot: boolean): string => {
     const said: string[] = [];
     chooseFaults([able, able, last], {
       faults: [],

@@ -81,8 +81,8 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
     'a scribe reports a write as durable when it has handed it to the disk',
     {
       file: 'node/scribe/driver.js',
-      find: 'lane.appended(append, this.#options.clock.now());',
-      replace: 'lane.appended(append, this.#options.clock.now());\nthis.#acknowledge(lane, this.#written, 0);',
+      find: 'fastPath.appended(append, this.#options.clock.now());',
+      replace: 'fastPath.appended(append, this.#options.clock.now());\nthis.#acknowledge(fastPath, this.#written, 0);',
     },
     'power-loss',
   ),

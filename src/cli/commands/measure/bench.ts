@@ -10,7 +10,7 @@ import { checkCommands } from '../../../node/client/commands.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { fileSystemOf } from '../../../tools/bench/environment.ts';
 import { isComplete } from '../../../tools/bench/findings.ts';
-import { type Survey, surveyor } from '../../../tools/bench/hosts/survey.ts';
+import { type HostProfile, hostProfiler } from '../../../tools/bench/hosts/profile.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
 import { failedCalls, type WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
@@ -176,9 +176,9 @@ function isVerified(settings: BenchSettings): boolean {
   return workload === 'kv' || (!isJoined(settings) && stepsOf(settings).length * (seconds + warmupSeconds) <= 60);
 }
 
-type Surveyed = Subject & { readonly surveyHosts?: () => Promise<Survey> };
+type WithHosts = Subject & { readonly profileHosts?: () => Promise<HostProfile> };
 
-async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Surveyed> {
+async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<WithHosts> {
   const { note } = context;
   const { redis, scribeCount: scribes, basePort, transport: wanted } = settings;
   const workload = workloadOf(settings);
@@ -199,13 +199,13 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
       workload === 'filler' ? workload : 'set',
       settings.allowLogGrowth,
     );
-    const surveyHosts = surveyor(contacts, context);
+    const profileHosts = hostProfiler(contacts, context);
     if (workload === 'filler') {
       note('writing filler entries: no state machine sees them, and they stay in the log until its next snapshot');
-      return { ...fillerSubject(cluster), surveyHosts };
+      return { ...fillerSubject(cluster), profileHosts };
     }
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
-    return { ...appendSubject({ cluster, mode: 'running cluster', prefix, verify }), surveyHosts };
+    return { ...appendSubject({ cluster, mode: 'running cluster', prefix, verify }), profileHosts };
   }
   const mode = workload === 'kv' ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
@@ -298,7 +298,7 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
       ...settings,
       workload: workloadOf(settings),
       others,
-      surveyHosts: subject.surveyHosts,
+      profileHosts: subject.profileHosts,
       steps,
       rate: settings.rate ?? null,
       // The disk of a system that somebody else runs is known only if it is named.

@@ -32,7 +32,7 @@ function toPlace(given: string): CutPlace {
 
 function describeLoss({ loses }: Cut): string {
   if (loses.segments.length === 0) return 'what is missing: no file here has any of it';
-  const batches = loses.batches.map(({ group, from, to }) => `entries ${from} to ${to} of group ${group}`);
+  const batches = loses.batches.map(({ sublog, from, to }) => `entries ${from} to ${to} of sublog ${sublog}`);
   const found = [...batches, ...(loses.votes ? ['a term or vote'] : [])];
   const read = found.length === 0 ? 'nothing of it can be read' : `of it can be read: ${found.join(', ')}`;
   return `${loses.bytes} bytes in ${loses.segments.join(', ')}; ${read}`;
@@ -56,7 +56,7 @@ function printPlan(plan: RepairPlan): void {
   if (plan.cut !== null) {
     rows.push(['cut', `only on demand: --cut ${nameOf(plan.cut)} --apply`]);
     rows.push(['loses', describeLoss(plan.cut)]);
-    for (const { group, tail } of plan.cut.keeps) rows.push(['keeps', `group ${group} through entry ${tail.index}`]);
+    for (const { sublog, tail } of plan.cut.keeps) rows.push(['keeps', `sublog ${sublog} through entry ${tail.index}`]);
   }
   print(formatTable(rows));
 }

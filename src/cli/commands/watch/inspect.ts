@@ -1,6 +1,6 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
 import { type InspectReport, inspectDirectory } from '../../../storage/journal-inspect.ts';
-import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, directoryPath, integer } from '../../options/options.ts';
@@ -14,7 +14,7 @@ const options = {
 };
 
 /** What the logs of a scribe are for. */
-const nameOf = (group: number): string => `${group} (${group === CLUSTER_GROUP ? 'entries' : 'an object'})`;
+const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : 'an object'})`;
 const MAX_LOGS = 20;
 
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
@@ -63,15 +63,15 @@ function printFound(found: InspectReport): void {
   if (logs.length > 0) {
     const logRows = logs
       .slice(0, MAX_LOGS)
-      .map((it) => [nameOf(it.group), it.logStart.index, it.tail.index, formatBytes(it.bytes)]);
+      .map((it) => [nameOf(it.sublog), it.logStart.index, it.tail.index, formatBytes(it.bytes)]);
     print(`\n${formatTable([['log', 'after entry', 'to entry', 'size'], ...logRows])}`);
     if (logs.length > MAX_LOGS) print(`and ${formatCount(logs.length - MAX_LOGS)} more logs`);
   }
   const segmentRows = segments.map((it) => [it.name, it.segmentBytes, new Date(it.createdMillis).toISOString()]);
   print(`\n${formatTable([['segment', 'bytes', 'created'], ...segmentRows])}`);
   if (damage.length > 0) {
-    const damageRows = damage.map((it) => [it.group, it.from, it.to, it.segment ?? 'nowhere', it.offset ?? '']);
-    print(`\n${formatTable([['damaged: group', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
+    const damageRows = damage.map((it) => [it.sublog, it.from, it.to, it.segment ?? 'nowhere', it.offset ?? '']);
+    print(`\n${formatTable([['damaged: sublog', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
   }
   if (blocks.length === 0) return;
   const blockRows = blocks.map((it) => [

@@ -54,7 +54,7 @@ export class MemoryGauge {
   }
 
   /** The process is full when it needs so many more bytes. It is looked at again before it can have taken them. */
-  set spareBytes(bytes: number) {
+  set headroomBytes(bytes: number) {
     this.#fields[6] = bytes;
   }
 

@@ -135,7 +135,7 @@ export class MemoryMeter {
     this.#polledAt = this.#system.now();
     const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
     this.#ofProcess = { share: neededBytes / limit, limitBytes: limit };
-    this.#gauge.spareBytes = FULL_SHARE * limit - neededBytes;
+    this.#gauge.headroomBytes = FULL_SHARE * limit - neededBytes;
   }
 
   #readProcess(): ProcessReading {

@@ -5,35 +5,35 @@ import { isWhole, type Upload } from '../../../storage/objects/object-store.ts';
 import type { ListedObject, ObjectAnswer, ObjectCall } from '../../../wire/object-protocol.ts';
 import { codeHashOf, type ObjectId, type Proof } from '../../../wire/objects.ts';
 import type { Holds } from '../retention/holds.ts';
-import type { Intake } from './intake.ts';
+import type { UploadValidation } from './upload-validation.ts';
 
 /** A writer that sends nothing for this long is taken for dead, even if its link stays. */
 const ABANDONED_MILLIS = 5 * 60_000;
 const STORED = { kind: 'objectStored' } as const;
 
 export class ObjectService {
-  readonly #intake: Intake;
+  readonly #uploads: UploadValidation;
   readonly #holds: Holds | undefined;
   readonly #missed: () => void;
   #upload: Upload | null = null;
   #cancelTimer = (): void => {};
 
   /** `missed` is called when other scribes may have got something that this one has not. */
-  constructor(intake: Intake, missed: () => void, holds?: Holds) {
-    this.#intake = intake;
+  constructor(uploads: UploadValidation, missed: () => void, holds?: Holds) {
+    this.#uploads = uploads;
     this.#holds = holds;
     this.#missed = missed;
   }
 
   /** Does not use the bytes of `call` after it has returned. */
   async call(call: ObjectCall): Promise<ObjectAnswer> {
-    const { store } = this.#intake;
+    const { store } = this.#uploads;
     switch (call.kind) {
       case 'writeBlock':
         await this.#write(this.#uploadAt(call.block), call.bytes);
         return STORED;
       case 'completeObject':
-        await this.#intake.complete(this.#uploadAt(call.descriptor.blocks), {
+        await this.#uploads.complete(this.#uploadAt(call.descriptor.blocks), {
           descriptor: call.descriptor,
           proof: null,
         });
@@ -66,13 +66,13 @@ export class ObjectService {
   }
 
   #hold(id: ObjectId): void {
-    const index = this.#intake.store.find(id)?.snapshot?.id.index;
+    const index = this.#uploads.store.find(id)?.snapshot?.id.index;
     if (index !== undefined) this.#holds?.reads(this, index);
   }
 
   #end(): void {
     this.#cancelTimer();
-    if (this.#upload !== null) this.#intake.store.abandon(this.#upload);
+    if (this.#upload !== null) this.#uploads.store.abandon(this.#upload);
     this.#upload = null;
   }
 
@@ -80,7 +80,7 @@ export class ObjectService {
   #uploadAt(blocks: number): Upload {
     if (blocks === 0) {
       this.#end();
-      this.#upload = this.#intake.begin(null);
+      this.#upload = this.#uploads.begin(null);
     }
     if (this.#upload?.sums.blocks !== blocks)
       throw new ScriptoriumError('SNAPSHOT_REFUSED', `no upload on this link has come as far as block ${blocks}`);
@@ -90,7 +90,7 @@ export class ObjectService {
   }
 
   async #write(upload: Upload, bytes: Uint8Array): Promise<void> {
-    const { store } = this.#intake;
+    const { store } = this.#uploads;
     try {
       await store.write(upload, bytes);
     } catch (error) {
@@ -101,15 +101,15 @@ export class ObjectService {
   }
 
   async #prove(id: ObjectId, proof: Proof): Promise<void> {
-    const object = this.#intake.store.find(id);
+    const object = this.#uploads.store.find(id);
     if (object === undefined) this.#missed();
     // A worker's word replaces an earlier one, even if its clock is behind.
     const provenMillis = Math.max(proof.provenMillis, (object?.proof?.provenMillis ?? -1) + 1);
-    await this.#intake.prove(id, { ...proof, provenMillis });
+    await this.#uploads.prove(id, { ...proof, provenMillis });
   }
 
   #list(): ListedObject[] {
-    return this.#intake.store.all.flatMap((object) => {
+    return this.#uploads.store.all.flatMap((object) => {
       const { id, snapshot, proof } = object;
       const proven = snapshot === null || proof === null ? null : { snapshot, proof };
       return snapshot !== null && proven === null

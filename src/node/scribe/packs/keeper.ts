@@ -25,7 +25,7 @@ export interface KeeperOptions {
   /** The same by the log on this disk; null while its newest configuration is not known to be committed. */
   committedColdThrough(): number | null;
   /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
-  spareBytes(): Promise<number>;
+  headroomBytes(): Promise<number>;
 }
 
 interface WaitingFacts extends Unarchived {
@@ -114,8 +114,8 @@ export class PackKeeper {
   }
 
   /** Call this when the free space was just measured. */
-  measured(spareBytes: number): void {
-    const spaceBytes = this.files.all.reduce((sum, { size }) => sum + size, spareBytes);
+  measured(headroomBytes: number): void {
+    const spaceBytes = this.files.all.reduce((sum, { size }) => sum + size, headroomBytes);
     this.#spaceBytes = Number.isFinite(spaceBytes) ? Math.max(0, spaceBytes) : undefined;
     this.heardLog();
     if (this.#evictsThrough > 0) this.#prune();
@@ -195,7 +195,7 @@ export class PackKeeper {
     }
     this.#promisedBytes += size;
     try {
-      if ((await this.#options.spareBytes()) < this.#promisedBytes || this.#count >= MAX_PACKS)
+      if ((await this.#options.headroomBytes()) < this.#promisedBytes || this.#count >= MAX_PACKS)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for a pack of ${size} bytes beside its log`);
       await this.files.store(id, counted());
     } finally {
@@ -235,7 +235,7 @@ export class PackKeeper {
   async #heedWaiting(): Promise<void> {
     const { newest } = this.#waiting;
     if (newest === null) return;
-    const isShortOfSpace = this.#isFull || (await this.#options.spareBytes()) < 0;
+    const isShortOfSpace = this.#isFull || (await this.#options.headroomBytes()) < 0;
     const isDead = deadBy(newest);
     const deadBytes = this.files.all.reduce((sum, { id, size }) => (isDead(id) ? sum + size : sum), 0);
     const { archived, maxUnarchivedBytes } = this.#options.archive;
@@ -265,7 +265,7 @@ export class PackKeeper {
     if (this.#waiting.newest !== null) this.#pruneLater();
     const catalog = this.#newest;
     const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
-    if (mustWait && !this.#isFull && (await this.#options.spareBytes()) >= 0) {
+    if (mustWait && !this.#isFull && (await this.#options.headroomBytes()) >= 0) {
       this.#pruneLater();
       return;
     }

@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { EntryId, Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_GROUP, type GroupState } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG, type SublogState } from '../../../storage/journal-types.ts';
 import type { ObjectStore, ProvenSnapshot } from '../../../storage/objects/object-store.ts';
 import type { ScribeDriver } from '../driver.ts';
 import type { JournalStore } from '../log-store.ts';
@@ -47,7 +47,7 @@ const MIN_LOG_SEGMENTS = 1 / 8;
 const GROWTH = 1 / 4;
 
 interface DiskFacts {
-  /** Free space in the file system and in the journal's spare files; infinite if it is not known. */
+  /** Free space in the file system and in the journal's free segments; infinite if it is not known. */
   readonly freeBytes: number;
   readonly segmentBytes: number;
   /** True if the journal has failed to get another segment. */
@@ -119,9 +119,9 @@ export class LogStart {
   }
 
   /** How many of the file system's `freeBytes` packs may take. Negative if the log needs more than there is. */
-  spareForPacks(freeBytes: number): number {
-    const { segmentBytes, spareSegments } = this.#parts.journal.stats();
-    return freeBytes - Math.max(0, reserveOf(this.#disk()) - spareSegments * segmentBytes);
+  headroomForPacks(freeBytes: number): number {
+    const { segmentBytes, freeSegments } = this.#parts.journal.stats();
+    return freeBytes - Math.max(0, reserveOf(this.#disk()) - freeSegments * segmentBytes);
   }
 
   /** Call this when journal records have become durable. */
@@ -162,10 +162,10 @@ export class LogStart {
 
   #disk(): DiskFacts {
     const { journal, log, store, metrics } = this.#parts;
-    const { segmentBytes, spareSegments, shortage } = journal.stats();
+    const { segmentBytes, freeSegments, shortage } = journal.stats();
     const { newest } = store;
     return {
-      freeBytes: (metrics.freeBytes ?? Number.POSITIVE_INFINITY) + spareSegments * segmentBytes,
+      freeBytes: (metrics.freeBytes ?? Number.POSITIVE_INFINITY) + freeSegments * segmentBytes,
       segmentBytes,
       isFull: shortage === 'NO_SPACE',
       snapshotBytes: newest?.bytes ?? 0,
@@ -176,8 +176,8 @@ export class LogStart {
 
   #facts(disk: DiskFacts): RetentionFacts<Kept> {
     const { journal, log, store, driver, holds, archive, clock } = this.#parts;
-    const group = journal.group(CLUSTER_GROUP);
-    const logStart = group.logStart.index;
+    const sublog = journal.sublog(CLUSTER_SUBLOG);
+    const logStart = sublog.logStart.index;
     const snapshots = store.proven.map((proven): Kept => {
       const { snapshot, retention, provenMillis } = proven;
       const { index } = snapshot.id;
@@ -189,7 +189,7 @@ export class LogStart {
         retention,
         ageMillis: Math.max(0, clock.wallMillis() - provenMillis),
         logBytes: log.sizes.after(index),
-        isReached: reaches(group, snapshot.id),
+        isReached: reaches(sublog, snapshot.id),
       };
     });
     const firstDamaged = Math.min(...driver.core.damaged.map(({ from }) => from));
@@ -208,5 +208,5 @@ export class LogStart {
   }
 }
 
-const reaches = ({ tail, termRuns }: GroupState, { index, term }: EntryId): boolean =>
+const reaches = ({ tail, termRuns }: SublogState, { index, term }: EntryId): boolean =>
   index <= tail.index && termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term === term;

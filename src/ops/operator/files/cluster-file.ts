@@ -198,7 +198,7 @@ export async function formatScribe(
     directory,
     identity: { clusterId: file.clusterId, scribeId, storageUuid: member.storageUuid },
     genesis: [genesis(file).bytes],
-    hardState: { group: 0, term: FIRST_TERM },
+    hardState: { sublog: 0, term: FIRST_TERM },
     ...options,
   });
 }

@@ -2,7 +2,7 @@
 import type { Batch, ScribeId } from '../../../core/types.ts';
 import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
 import { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { PackFiles } from '../../../storage/packs/pack-files.ts';
 import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
@@ -70,7 +70,9 @@ export class NewScribes {
 
   /** Must come before the entries of that term. */
   enterTerm(term: number): void {
-    this.#tickets = this.#journals.map(({ journal }) => journal.saveHardState(CLUSTER_GROUP, { term, votedFor: null }));
+    this.#tickets = this.#journals.map(({ journal }) =>
+      journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null }),
+    );
   }
 
   /** Reads `source` once: the other scribes copy from the first. */

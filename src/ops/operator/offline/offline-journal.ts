@@ -3,7 +3,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
 import { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { ObjectStore } from '../../../storage/objects/object-store.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
 import { blocksOf, descriptorOf, type Label, type Totals } from '../../../wire/objects.ts';
@@ -57,7 +57,7 @@ export class OfflineJournal {
     const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
     await this.#store(blocks(), () => ({ descriptor: descriptorOf(snapshot), proof }));
     const { index, term } = snapshot.id;
-    await this.durable(this.journal.truncatePrefix(CLUSTER_GROUP, index, term));
+    await this.durable(this.journal.truncatePrefix(CLUSTER_SUBLOG, index, term));
   }
 
   /** Resolves when the bundle is durable. Rejects like `ObjectStore.complete`. */

@@ -5,8 +5,8 @@
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { EntryId } from '../../../core/types.ts';
-import type { GroupState, JournalIdentity } from '../../../storage/journal-types.ts';
-import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import type { JournalIdentity, SublogState } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { isWhole } from '../../../storage/objects/object-store.ts';
 import { findObjects, type StoredObject } from '../../../storage/objects/stored-objects.ts';
 import { checkedBlocks, type SnapshotSource } from '../../../wire/checked-blocks.ts';
@@ -15,7 +15,7 @@ import type { OfflineJournal } from './offline-journal.ts';
 
 export class StoppedScribe {
   readonly directory: string;
-  readonly log: GroupState;
+  readonly log: SublogState;
   readonly #opened: OfflineJournal;
   readonly #objects: readonly StoredObject[];
 
@@ -23,7 +23,7 @@ export class StoppedScribe {
     this.directory = opened.directory;
     this.#opened = opened;
     this.#objects = objects;
-    this.log = logAfter(opened.journal.group(CLUSTER_GROUP), this.snapshots[0]?.snapshot);
+    this.log = logAfter(opened.journal.sublog(CLUSTER_SUBLOG), this.snapshots[0]?.snapshot);
   }
 
   /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with the errors of `Journal.read`. */
@@ -38,7 +38,7 @@ export class StoppedScribe {
 
   /** Index ranges of log entries that the disk is known to be unable to read. */
   get damage(): readonly { readonly from: number; readonly to: number }[] {
-    return this.#opened.journal.damage().filter(({ group }) => group === CLUSTER_GROUP);
+    return this.#opened.journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
   }
 
   /** Proven snapshots that this disk can read as far as is known, the newest first. */
@@ -68,7 +68,7 @@ export class StoppedScribe {
 
   /** Reads whole batches, of which the first holds the entry `index`. Rejects like `Journal.read`. */
   read(index: number, maxBytes: number): Promise<Uint8Array> {
-    return this.#opened.journal.read(CLUSTER_GROUP, index, maxBytes);
+    return this.#opened.journal.read(CLUSTER_SUBLOG, index, maxBytes);
   }
 
   #sources(objects: readonly StoredObject[], others: readonly StoppedScribe[]): readonly SnapshotSource[] {
@@ -94,15 +94,15 @@ export class StoppedScribe {
 }
 
 /** Term of the entry at `index`, or undefined if the log neither holds this entry nor begins after it. */
-export function termAt({ logStart, termRuns, tail }: GroupState, index: number): number | undefined {
+export function termAt({ logStart, termRuns, tail }: SublogState, index: number): number | undefined {
   if (index === logStart.index) return logStart.term;
   return index > tail.index ? undefined : termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term;
 }
 
-const holds = (log: GroupState, id: EntryId): boolean => termAt(log, id.index) === id.term;
+const holds = (log: SublogState, id: EntryId): boolean => termAt(log, id.index) === id.term;
 
 /** A scribe that was stopped between storing a snapshot and dropping a log that ends before it, drops it at its start. */
-function logAfter(log: GroupState, newest: Snapshot | undefined): GroupState {
+function logAfter(log: SublogState, newest: Snapshot | undefined): SublogState {
   if (newest === undefined || newest.id.index <= log.logStart.index || holds(log, newest.id)) return log;
   const { id } = newest;
   return { ...log, logStart: id, tail: id, commitHint: id, termRuns: [], configurations: [], batches: 0, bytes: 0 };

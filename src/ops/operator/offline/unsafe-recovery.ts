@@ -26,7 +26,7 @@ import {
 import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
 import { Journal } from '../../../storage/journal.ts';
 import type { JournalIdentity } from '../../../storage/journal-types.ts';
-import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { decodeBatches, encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
 import type { PackProgress } from '../../../wire/packs/pack.ts';
 import { inOldestProtocol } from '../../../wire/protocols.ts';
@@ -227,7 +227,7 @@ async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJourna
     await target.durable(ticket);
   }
   const term = Math.max(through.term, ...survivors.map((survivor) => survivor.term)) + 1;
-  target.journal.saveHardState(CLUSTER_GROUP, { term, votedFor: null });
+  target.journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null });
   const place = { term, firstIndex: through.index + 1, timestampMillis: Math.max(file.createdMillis, writtenMillis) };
   const batch = encodeConfigurationBatch(place, { scribes: file.scribes });
   let ticket = target.journal.append(batch.bytes);

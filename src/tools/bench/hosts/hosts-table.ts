@@ -2,7 +2,7 @@
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import type { Table } from '../../../ops/web/report-page.ts';
 import type { BenchReport } from '../report.ts';
-import type { ClusterFigures } from './survey.ts';
+import type { ClusterFigures } from './profile.ts';
 
 const megabytes = (bytesPerSecond: number): string => {
   const figure = bytesPerSecond / 1e6;

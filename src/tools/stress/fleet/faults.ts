@@ -11,12 +11,21 @@ import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold } from '../faults.ts';
 import type { Random } from '../random.ts';
 import { detached, type Harm, runOn, UNLESS_REMOVED, WITH_SYSTEM_TOOLS, whileHarmed } from './arming.ts';
-import { DEFAULT_QDISCS, type Need, OTHER_MACHINE, OWN_DISK, obstacleOf, ROOT, type Survey, tool } from './survey.ts';
+import {
+  DEFAULT_QDISCS,
+  type Inventory,
+  type Need,
+  OTHER_MACHINE,
+  OWN_DISK,
+  obstacleOf,
+  ROOT,
+  tool,
+} from './inventory.ts';
 
 interface Scene {
   readonly fleet: Fleet;
   readonly contacts: Contacts;
-  readonly surveys: readonly Survey[];
+  readonly inventories: readonly Inventory[];
   readonly random: Random;
   /** How often this fault has come before. */
   readonly round: number;
@@ -36,9 +45,9 @@ const FREEZING: readonly Need[] = [ROOT, tool('fsfreeze'), OWN_DISK];
 const CUTTING: readonly Need[] = [ROOT, tool('nft')];
 
 const scribesOf = ({ servers }: Fleet): Server[] => servers.filter(({ role }) => role === 'scribe');
-const namesOf = (surveys: readonly Survey[]): string => surveys.map(({ host }) => host.name).join(', ');
+const namesOf = (inventories: readonly Inventory[]): string => inventories.map(({ host }) => host.name).join(', ');
 const labelOf = ({ role, id, host }: Server): string => `${role} ${id} on ${host.name}`;
-const surveyOf = ({ surveys }: Scene, host: Host): Survey => surveys.find((one) => one.host === host)!;
+const inventoryOf = ({ inventories }: Scene, host: Host): Inventory => inventories.find((one) => one.host === host)!;
 
 async function leaderOf({ fleet, contacts }: Scene): Promise<Server> {
   const { workerId } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
@@ -57,8 +66,8 @@ function someOf<T>(random: Random, items: readonly T[], count: number): T[] {
   return [...items, ...items].slice(first, first + count);
 }
 
-const someHosts = ({ random, surveys }: Scene): Survey[] =>
-  someOf(random, surveys, random.integer(1, surveys.length + 1));
+const someHosts = ({ random, inventories }: Scene): Inventory[] =>
+  someOf(random, inventories, random.integer(1, inventories.length + 1));
 
 /** Sh text. It fails unless the server runs. */
 const signal = ({ fleet }: Scene, server: Server, name: string): string =>
@@ -99,8 +108,8 @@ interface Flow {
   readonly port: number;
 }
 
-/** What `caller` sends to a server, and what it gets back, in the IP addresses that the surveyed host knows. */
-function flowsOf({ resolved }: Survey, caller: Host, server: Server, all: readonly Server[]) {
+/** What `caller` sends to a server, and what it gets back, in the IP addresses that the host knows. */
+function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
   const { port } = splitAddress(server.address);
   const callers = new Set(all.filter(({ host }) => host === caller).flatMap(addressesOf));
@@ -115,7 +124,7 @@ function flowsOf({ resolved }: Survey, caller: Host, server: Server, all: readon
 const familyOf = ({ from }: Flow): string => (isIPv6(from) ? 'ip6' : 'ip');
 
 /** Drops the flows as they enter or leave this host. No connection is seen to close. */
-function cut({ host, sudo }: Survey, flows: readonly Flow[]): Harm {
+function cut({ host, sudo }: Inventory, flows: readonly Flow[]): Harm {
   const rules = flows.map((flow) => {
     const family = familyOf(flow);
     return `${family} saddr ${flow.from} ${family} daddr ${flow.to} tcp ${flow.end} ${flow.port} counter drop`;
@@ -131,7 +140,7 @@ function cut({ host, sudo }: Survey, flows: readonly Flow[]): Harm {
 }
 
 /** Sh text that prints how many packets `cut` has dropped. Rules for addresses that the hosts do not use drop none. */
-const droppedPackets = ({ host, sudo }: Survey): string =>
+const droppedPackets = ({ host, sudo }: Inventory): string =>
   `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
 
 /** What `slowDown` prints if the kernel has netem, without which links are only narrow. */
@@ -142,7 +151,7 @@ const DELAYED = 'delayed';
  * other than the kernel's default, and deleting ours brings the default back.
  */
 function slowDown(
-  { host, sudo, devices }: Survey,
+  { host, sudo, devices }: Inventory,
   flows: readonly Flow[],
   { kibibytes, delayMillis }: { readonly kibibytes: number; readonly delayMillis: number },
 ): Harm {
@@ -172,12 +181,12 @@ function slowDown(
   };
 }
 
-/** Both directions of all connections between the surveyed host and `others`. */
-function flowsBetween({ fleet: { servers } }: Scene, surveyed: Survey, others: readonly Survey[]) {
+/** Both directions of all connections between the host and `others`. */
+function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, others: readonly Inventory[]) {
   const calls = (caller: Host, callee: Host) =>
-    servers.filter(({ host }) => host === callee).map((server) => flowsOf(surveyed, caller, server, servers));
-  const made = others.flatMap(({ host }) => calls(surveyed.host, host));
-  const taken = others.flatMap(({ host }) => calls(host, surveyed.host));
+    servers.filter(({ host }) => host === callee).map((server) => flowsOf(inventory, caller, server, servers));
+  const made = others.flatMap(({ host }) => calls(inventory.host, host));
+  const taken = others.flatMap(({ host }) => calls(host, inventory.host));
   return {
     sent: [...made.flatMap(({ requests }) => requests), ...taken.flatMap(({ replies }) => replies)],
     received: [...made.flatMap(({ replies }) => replies), ...taken.flatMap(({ requests }) => requests)],
@@ -185,7 +194,7 @@ function flowsBetween({ fleet: { servers } }: Scene, surveyed: Survey, others: r
 }
 
 /** Cuts for a while, and says for how long, and with what effect. */
-function cutFor(name: FaultName, { random }: Scene, side: readonly Survey[], flows: (one: Survey) => Flow[]) {
+function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], flows: (one: Inventory) => Flow[]) {
   const harms = side.map((one) => cut(one, flows(one)));
   return whileHarmed(name, harms, async () => {
     const time = await hold(random, 500, 4_000);
@@ -220,16 +229,16 @@ done`,
 const MAX_STALLS = 200;
 
 /** No write ends until the undo. */
-const freeze = ({ host, sudo, mountPoint }: Survey): Harm => ({
+const freeze = ({ host, sudo, mountPoint }: Inventory): Harm => ({
   host,
   apply: `${sudo}fsfreeze -f ${quote(mountPoint)}`,
   undo: `${sudo}fsfreeze -u ${quote(mountPoint)} 2>/dev/null || true`,
 });
 
 /** Writes stall for `millis` again and again. Each stall holds the lock of the undo script, so none begins after the undo. */
-function stall(surveyed: Survey, millis: number): Harm {
-  const { host, apply, undo } = freeze(surveyed);
-  const mountPoint = quote(surveyed.mountPoint);
+function stall(inventory: Inventory, millis: number): Harm {
+  const { host, apply, undo } = freeze(inventory);
+  const mountPoint = quote(inventory.mountPoint);
   const stalls = `trap '' TERM HUP
 exec 8<"$0"
 left=${MAX_STALLS}
@@ -237,11 +246,11 @@ while flock 8 && [ -e "$0" ] && [ $left -gt 0 ] && fsfreeze -f ${mountPoint}; do
   sleep ${millis / 1000}; fsfreeze -u ${mountPoint}; flock -u 8; sleep 0.005; left=$((left - 1))
 done`;
   // The first stall is not detached, so that its failure is seen.
-  return { host, apply: `${apply}\n${undo}\n${detached(stalls, surveyed.sudo ?? '')}`, undo };
+  return { host, apply: `${apply}\n${undo}\n${detached(stalls, inventory.sudo ?? '')}`, undo };
 }
 
 /** Takes all space that the servers' user may have, without writing any data. */
-function fill({ host }: Survey): Harm {
+function fill({ host }: Inventory): Harm {
   const ballast = quote(`${host.root}/ballast`);
   return {
     host,
@@ -274,7 +283,7 @@ const ask = async (host: Host, script: string): Promise<string> =>
   (await host.run(script, { timeoutMillis: ANSWER_MILLIS })).stdout;
 
 /** Not /proc/sysrq-trigger: in a container, that would reboot the machine around it. */
-async function force({ host, sudo }: Survey): Promise<void> {
+async function force({ host, sudo }: Inventory): Promise<void> {
   const script = `said=$(${sudo}reboot -n -f 2>&1) || [ $? -gt 128 ] || echo "refused: $said"`;
   const said = await ask(host, `${WITH_SYSTEM_TOOLS}\n${script}`);
   if (said.startsWith('refused')) throw new Error(`${host.name}: the reboot was ${said.trim()}`);
@@ -300,8 +309,8 @@ mounted" || echo "$boot"`,
 }
 
 /** `boots` has what `bootOf` has said of each host. */
-async function reboot(surveys: readonly Survey[], boots: readonly string[]): Promise<void> {
-  await allEnded(surveys.map((one, position) => force(one).then(() => awaitBoot(one.host, boots[position]!))));
+async function reboot(inventories: readonly Inventory[], boots: readonly string[]): Promise<void> {
+  await allEnded(inventories.map((one, position) => force(one).then(() => awaitBoot(one.host, boots[position]!))));
 }
 
 /**
@@ -309,17 +318,17 @@ async function reboot(surveys: readonly Survey[], boots: readonly string[]): Pro
  * freezing a file system syncs it, so only the other times find out who writes and never syncs.
  */
 async function losePower(scene: Scene): Promise<string> {
-  const { fleet, surveys, round, random } = scene;
-  const hangs = round % 2 === 0 && surveys.every((one) => obstacleOf(one, FREEZING) === null);
-  const boots = await allEnded(surveys.map(({ host }) => bootOf(host)));
-  const harms = surveys.map((one): Harm => {
+  const { fleet, inventories, round, random } = scene;
+  const hangs = round % 2 === 0 && inventories.every((one) => obstacleOf(one, FREEZING) === null);
+  const boots = await allEnded(inventories.map(({ host }) => bootOf(host)));
+  const harms = inventories.map((one): Harm => {
     const { host, apply, undo } = hangs ? freeze(one) : { host: one.host, apply: ':', undo: ':' };
     const there = fleet.servers.filter((server) => server.host === host);
     return { host, apply, undo: `${undo}\n${starting(scene, there)}` };
   });
   return await whileHarmed('power-loss', harms, async () => {
     const time = await hold(random, 500, 1_000);
-    await reboot(surveys, boots);
+    await reboot(inventories, boots);
     return `all hosts were forced to reboot${hangs ? `, after their disks had hung for ${time}` : ''}`;
   });
 }
@@ -357,11 +366,11 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     needs: CUTTING,
     minHosts: 2,
     async strike(scene) {
-      const { random, surveys } = scene;
+      const { random, inventories } = scene;
       const leader = await leaderOf(scene);
-      const rest = surveys.filter(({ host }) => host !== leader.host);
+      const rest = inventories.filter(({ host }) => host !== leader.host);
       const company = someOf(random, rest, random.integer(0, Math.floor(rest.length / 2)));
-      const side = [surveyOf(scene, leader.host), ...company];
+      const side = [inventoryOf(scene, leader.host), ...company];
       const others = rest.filter((one) => !company.includes(one));
       const how = await cutFor('partition', scene, side, (one) => {
         const { sent, received } = flowsBetween(scene, one, others);
@@ -376,9 +385,9 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const { id, host } = await leaderOf(scene);
       const direction = scene.random.pick(['sent', 'received'] as const);
-      const others = scene.surveys.filter((one) => one.host !== host);
-      const flows = (one: Survey): Flow[] => flowsBetween(scene, one, others)[direction];
-      const how = await cutFor('one-way', scene, [surveyOf(scene, host)], flows);
+      const others = scene.inventories.filter((one) => one.host !== host);
+      const flows = (one: Inventory): Flow[] => flowsBetween(scene, one, others)[direction];
+      const how = await cutFor('one-way', scene, [inventoryOf(scene, host)], flows);
       const what = direction === 'sent' ? `what ${host.name} says does not reach` : `${host.name} does not hear`;
       return `${what} the other hosts ${how}; ${id} led there`;
     },
@@ -387,14 +396,14 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     needs: [ROOT, tool('tc'), tool('ip'), DEFAULT_QDISCS],
     minHosts: 2,
     async strike(scene) {
-      const { random, surveys } = scene;
+      const { random, inventories } = scene;
       const speed = { delayMillis: random.integer(5, 60), kibibytes: random.integer(20, 200) };
-      const harms = surveys.map((one) => {
-        const others = surveys.filter((other) => other !== one);
+      const harms = inventories.map((one) => {
+        const others = inventories.filter((other) => other !== one);
         return slowDown(one, flowsBetween(scene, one, others).sent, speed);
       });
       return await whileHarmed('slow-link', harms, async (printed) => {
-        const delayed = surveys.filter((_, position) => printed[position]!.includes(DELAYED));
+        const delayed = inventories.filter((_, position) => printed[position]!.includes(DELAYED));
         const delay =
           delayed.length === 0 ? 'no kernel has netem for a delay' : `${speed.delayMillis} ms from ${namesOf(delayed)}`;
         return `${speed.kibibytes} KiB/s from each host to the others (${delay}), for ${await hold(random, 1_000, 4_000)}`;
@@ -404,9 +413,9 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
   'slow-disk': {
     needs: FREEZING,
     minHosts: 1,
-    async strike({ random, surveys }) {
+    async strike({ random, inventories }) {
       const millis = random.integer(10, 100);
-      const harms = surveys.map((one) => stall(one, millis));
+      const harms = inventories.map((one) => stall(one, millis));
       const time = await whileHarmed('slow-disk', harms, () => hold(random, 1_000, 4_000));
       return `all disks stall for ${millis} ms again and again, for ${time}`;
     },

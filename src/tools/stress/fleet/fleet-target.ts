@@ -13,7 +13,7 @@ import { Random } from '../random.ts';
 import type { Target } from '../target.ts';
 import { runOn, undoLeftovers } from './arming.ts';
 import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
-import { obstacleOf, type Survey, survey, tool } from './survey.ts';
+import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts';
 
 export interface FleetOptions {
   /** Decides which faults come, and in which order. */
@@ -30,12 +30,12 @@ const ARMING = [tool('flock'), tool('setsid')];
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
   new ScriptoriumError(code, `${reason}; no fault was made: ${remedy}`, { outcome: 'not-executed' });
 
-function whyNot(name: FaultName, surveys: readonly Survey[], allowReboot: boolean): string | null {
+function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot: boolean): string | null {
   const fault = FLEET_FAULTS[name];
   if (fault === undefined) return 'only a cluster that this command starts itself can have it';
   if (name === 'power-loss' && !allowReboot) return 'it forces all hosts to reboot, which needs --allow-reboot';
-  if (surveys.length < fault.minHosts) return `it needs ${fault.minHosts} hosts`;
-  for (const one of surveys) {
+  if (inventories.length < fault.minHosts) return `it needs ${fault.minHosts} hosts`;
+  for (const one of inventories) {
     const obstacle = obstacleOf(one, [...ARMING, ...fault.needs]);
     if (obstacle !== null) return `${one.host.name} cannot do it, because ${obstacle}`;
   }
@@ -43,11 +43,11 @@ function whyNot(name: FaultName, surveys: readonly Survey[], allowReboot: boolea
 }
 
 /** Throws BAD_OPTION if a fault is named that cannot be made, or if none is left. */
-export function chooseFaults(surveys: readonly Survey[], options: Omit<FleetOptions, 'seed'>): FaultName[] {
+export function chooseFaults(inventories: readonly Inventory[], options: Omit<FleetOptions, 'seed'>): FaultName[] {
   const { faults, allowReboot, onLeftOut } = options;
   const wanted = faults.length > 0 ? faults : FAULT_NAMES.filter((name) => name in FLEET_FAULTS);
   const chosen = wanted.filter((name) => {
-    const reason = whyNot(name, surveys, allowReboot);
+    const reason = whyNot(name, inventories, allowReboot);
     if (reason === null) return true;
     if (faults.length > 0) throw refusal('BAD_OPTION', `--faults ${name}: ${reason}`, 'change that, or leave it out');
     onLeftOut(name, reason);
@@ -74,12 +74,17 @@ async function whole({ servers }: Fleet, contacts: Contacts): Promise<void> {
     }
 }
 
-async function prepare(fleet: Fleet, contacts: Contacts, surveys: readonly Survey[], reboots: boolean): Promise<void> {
+async function prepare(
+  fleet: Fleet,
+  contacts: Contacts,
+  inventories: readonly Inventory[],
+  reboots: boolean,
+): Promise<void> {
   await whole(fleet, contacts).catch(({ message }: Error) => {
     throw refusal('UNREACHABLE', `the fleet is not whole (${message})`, 'see `scriptorium fleet status`');
   });
   // What `fleet up` has installed may be only in the page cache yet.
-  if (reboots) await allEnded(surveys.map(({ host }) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
+  if (reboots) await allEnded(inventories.map(({ host }) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
 }
 
 const unreachable = ({ message }: Error): never => {
@@ -102,9 +107,9 @@ export async function harmFleet(
   const data = await foreignData(judged.workers, judged.tls);
   if (data !== null)
     throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only judges');
-  const surveys = await allEnded(fleet.hosts.map((host) => survey(host, fleet))).catch(unreachable);
-  const faults = chooseFaults(surveys, options);
-  await prepare(fleet, contacts, surveys, faults.includes('power-loss'));
+  const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
+  const faults = chooseFaults(inventories, options);
+  await prepare(fleet, contacts, inventories, faults.includes('power-loss'));
   const next = orderOf(options.seed, faults);
   return {
     ...judged,
@@ -119,7 +124,7 @@ export async function harmFleet(
       const round = timeline.faults.filter((fault) => fault.name === name).length;
       return await timeline.during(
         name,
-        () => FLEET_FAULTS[name]!.strike({ fleet, contacts, surveys, random, round }),
+        () => FLEET_FAULTS[name]!.strike({ fleet, contacts, inventories, random, round }),
         () => whole(fleet, contacts).then(served),
       );
     },

@@ -7,9 +7,9 @@ import { Log, type StoredBatch } from './log.ts';
 export const SEGMENT_BYTES = 1024 * 1024;
 
 export class Logs extends Map<number, Log> {
-  of(group: number): Log {
-    if (!this.has(group)) this.set(group, new Log());
-    return this.get(group) as Log;
+  of(sublog: number): Log {
+    if (!this.has(sublog)) this.set(sublog, new Log());
+    return this.get(sublog) as Log;
   }
 
   get bytes(): number {

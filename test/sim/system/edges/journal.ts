@@ -18,7 +18,7 @@ interface Listeners {
 }
 
 interface Pending {
-  readonly group: number;
+  readonly sublog: number;
   readonly batch: StoredBatch | null;
   change(log: Log): void;
 }
@@ -26,15 +26,15 @@ interface Pending {
 interface Formatted extends JournalIdentity {
   readonly directory: string;
   readonly genesis: readonly Uint8Array[];
-  readonly hardState?: { readonly group: number; readonly term: number };
+  readonly hardState?: { readonly sublog: number; readonly term: number };
 }
 
 /** The calls of the addon that reach a disk. */
 export const journalsOf = (owner: Process): object => ({
   async format({ directory, clusterId, scribeId, storageUuid, genesis, hardState }: Formatted): Promise<void> {
     const disk = new Disk({ clusterId, scribeId, storageUuid });
-    for (const batch of genesis.map(parse)) disk.durable.of(batch.group).append({ ...batch, isDurable: true });
-    if (hardState !== undefined) disk.durable.of(hardState.group).hardState = { term: hardState.term, votedFor: null };
+    for (const batch of genesis.map(parse)) disk.durable.of(batch.sublog).append({ ...batch, isDurable: true });
+    if (hardState !== undefined) disk.durable.of(hardState.sublog).hardState = { term: hardState.term, votedFor: null };
     owner.world.disks.set(directory, disk);
   },
   NativeJournal: class extends Journal {
@@ -52,11 +52,11 @@ export const journalsOf = (owner: Process): object => ({
 
 function parse(encoded: Uint8Array): StoredBatch {
   const bytes = Buffer.from(encoded);
-  const [group, term, from] = [8, 16, 24].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number];
+  const [sublog, term, from] = [8, 16, 24].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number];
   if (bytes.readUInt32LE(48) !== crc32c(bytes, BATCH_HEADER_BYTES)) throw nativeError('BAD_BATCH', 'wrong checksum');
   const to = from + bytes.readUInt32LE(40) - 1;
   return {
-    group,
+    sublog,
     term,
     from,
     to,
@@ -67,7 +67,13 @@ function parse(encoded: Uint8Array): StoredBatch {
   };
 }
 
-const rangeOf = ({ group, from, to }: StoredBatch): DamagedRange => ({ group, from, to, segment: null, offset: null });
+const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
+  sublog,
+  from,
+  to,
+  segment: null,
+  offset: null,
+});
 
 class Journal implements NativeJournal {
   readonly #owner: Process;
@@ -88,7 +94,7 @@ class Journal implements NativeJournal {
     this.#owner = owner;
     this.#disk = disk;
     this.#listeners = listeners;
-    for (const [group, log] of disk.durable) this.#logs.set(group, log.copy());
+    for (const [sublog, log] of disk.durable) this.#logs.set(sublog, log.copy());
     owner.onKill(() => {
       this.#persist(owner.random.integer(0, this.#pending.length + 1));
       disk.pendingBytes = 0;
@@ -125,9 +131,9 @@ class Journal implements NativeJournal {
     return this.#ticket;
   }
 
-  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number {
+  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number {
     const bytes = frame.length - offset;
-    if (this.#disk.pendingBytes + bytes > MAX_PENDING_BYTES || !this.admits(1, bytes + spareBytes)) return 0;
+    if (this.#disk.pendingBytes + bytes > MAX_PENDING_BYTES || !this.admits(1, bytes + headroomBytes)) return 0;
     let batches: readonly StoredBatch[];
     try {
       batches = decodeBatches(frame.subarray(offset)).map((batch) => parse(batch.bytes));
@@ -148,34 +154,34 @@ class Journal implements NativeJournal {
     return false;
   }
 
-  saveHardState(group: number, term: number, votedFor: string | null): number {
-    return this.#take({ group, batch: null, change: (log) => log.saveHardState({ term, votedFor }) });
+  saveHardState(sublog: number, term: number, votedFor: string | null): number {
+    return this.#take({ sublog, batch: null, change: (log) => log.saveHardState({ term, votedFor }) });
   }
 
-  truncateSuffix(group: number, from: number): number {
-    return this.#take({ group, batch: null, change: (log) => log.truncateSuffix(from) });
+  truncateSuffix(sublog: number, from: number): number {
+    return this.#take({ sublog, batch: null, change: (log) => log.truncateSuffix(from) });
   }
 
-  truncatePrefix(group: number, index: number, term: number): number {
-    return this.#take({ group, batch: null, change: (log) => log.truncatePrefix({ index, term }) });
+  truncatePrefix(sublog: number, index: number, term: number): number {
+    return this.#take({ sublog, batch: null, change: (log) => log.truncatePrefix({ index, term }) });
   }
 
-  saveCommitHint(group: number, index: number, term: number): number {
-    return this.#take({ group, batch: null, change: (log) => Object.assign(log, { commitHint: { index, term } }) });
+  saveCommitHint(sublog: number, index: number, term: number): number {
+    return this.#take({ sublog, batch: null, change: (log) => Object.assign(log, { commitHint: { index, term } }) });
   }
 
   repair(encoded: Uint8Array): number {
     this.#admit(encoded.length);
     const batch = parse(encoded);
-    const ticket = this.#take({ group: batch.group, batch, change: (log) => log.repair(batch) });
+    const ticket = this.#take({ sublog: batch.sublog, batch, change: (log) => log.repair(batch) });
     this.#repaired++;
     return ticket;
   }
 
-  async read(group: number, from: number, maxBytes: number): Promise<Uint8Array> {
+  async read(sublog: number, from: number, maxBytes: number): Promise<Uint8Array> {
     if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
     await this.#access();
-    const log = this.#logs.get(group);
+    const log = this.#logs.get(sublog);
     if (from <= (log?.start.index ?? 0)) throw nativeError('RANGE_GONE', `index ${from} is gone`);
     const parts: Buffer[] = [];
     let bytes = 0;
@@ -184,7 +190,7 @@ class Journal implements NativeJournal {
       if (!batch.isDurable || (parts.length > 0 && bytes > maxBytes)) break;
       if (this.#isReadable(batch)) parts.push(batch.bytes);
       else if (parts.length > 0) break;
-      else throw nativeError('CORRUPT', `index ${from} of group ${group} is damaged here`);
+      else throw nativeError('CORRUPT', `index ${from} of sublog ${sublog} is damaged here`);
     }
     if (parts.length === 0) throw nativeError('BEYOND_TAIL', `index ${from} is not there yet, or not yet durable`);
     return Buffer.concat(parts);
@@ -208,11 +214,11 @@ class Journal implements NativeJournal {
     return this.#logs.batches.filter(({ damage }) => damage === 'found').map(rangeOf);
   }
 
-  group(group: number): ReturnType<NativeJournal['group']> {
-    return (this.#logs.get(group) ?? new Logs().of(group)).state;
+  sublog(sublog: number): ReturnType<NativeJournal['sublog']> {
+    return (this.#logs.get(sublog) ?? new Logs().of(sublog)).state;
   }
 
-  groups(): number[] {
+  sublogs(): number[] {
     return [...this.#logs.keys()].toSorted((one, other) => one - other);
   }
 
@@ -226,7 +232,7 @@ class Journal implements NativeJournal {
       syncs: 0,
       segments: Math.ceil(this.#disk.usedBytes / SEGMENT_BYTES),
       segmentBytes: SEGMENT_BYTES,
-      spareSegments: 0,
+      freeSegments: 0,
       directIo: true,
       writeMode: 'dsync',
       durabilityWarning: null,
@@ -248,20 +254,20 @@ class Journal implements NativeJournal {
   }
 
   #append(batch: StoredBatch): number {
-    return this.#take({ group: batch.group, batch, change: (log) => log.append(batch) });
+    return this.#take({ sublog: batch.sublog, batch, change: (log) => log.append(batch) });
   }
 
   #take(record: Pending): number {
     if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
-    record.change(this.#logs.of(record.group));
+    record.change(this.#logs.of(record.sublog));
     this.#pending.push(record);
     this.#disk.pendingBytes += record.batch?.bytes.length ?? 0;
     return ++this.#ticket;
   }
 
   #persist(count: number): void {
-    for (const { group, batch, change } of this.#pending.splice(0, count)) {
-      change(this.#disk.durable.of(group));
+    for (const { sublog, batch, change } of this.#pending.splice(0, count)) {
+      change(this.#disk.durable.of(sublog));
       if (batch === null) continue;
       batch.isDurable = true;
       this.#disk.pendingBytes -= batch.bytes.length;

@@ -1,8 +1,8 @@
 /** One log of a simulated journal. It accepts and refuses what native/index/log_index.cc does. */
-import type { GroupState, HardState, IndexTerm } from '../../../../src/base/addon/values.ts';
+import type { HardState, IndexTerm, SublogState } from '../../../../src/base/addon/values.ts';
 
 export interface StoredBatch {
-  readonly group: number;
+  readonly sublog: number;
   readonly term: number;
   readonly from: number;
   readonly to: number;
@@ -27,7 +27,7 @@ export class Log {
     return last === undefined ? this.start : { index: last.to, term: last.term };
   }
 
-  get state(): GroupState {
+  get state(): SublogState {
     const { start, tail, hardState, commitHint, batches, bytes } = this;
     const termRuns = batches
       .filter(({ term }, at) => term !== batches[at - 1]?.term)

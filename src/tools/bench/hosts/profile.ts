@@ -68,7 +68,7 @@ interface Watched {
   readonly stages: ReturnType<MeasuredSystem['stages']>;
 }
 
-export interface Survey {
+export interface HostProfile {
   readonly figures: ClusterFigures;
   /** The slowest disk of the fastest commit quorum. */
   readonly diskAlone: DiskAlone | null;
@@ -164,7 +164,7 @@ function watchLoad(leader: Leader, contacts: Contacts, figures: ClusterFigures):
   };
 }
 
-export interface SurveyOptions {
+export interface HostProfileOptions {
   readonly names: HostNames;
   progress(text: string): void;
 }
@@ -208,8 +208,8 @@ async function measureRoundTrip(address: string): Promise<RoundTrip | null> {
   }
 }
 
-/** Returns a function that makes a survey, and rejects like `findLeader`. */
-export function surveyor(contacts: Contacts, { names, progress }: SurveyOptions): () => Promise<Survey> {
+/** Returns a function that makes a host profile, and rejects like `findLeader`. */
+export function hostProfiler(contacts: Contacts, { names, progress }: HostProfileOptions): () => Promise<HostProfile> {
   const disks = new Map<string, { readonly disk: DiskFigures | null; readonly at: number }>();
 
   async function freshDisk(address: string, host: HostFacts, device: string | null): Promise<DiskFigures | null> {

@@ -7,7 +7,7 @@ import { type Host, lastLines } from '../../fleet/host.ts';
 import { quote } from '../../fleet/shell.ts';
 import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
 
-export interface Survey {
+export interface Inventory {
   readonly host: Host;
   /** What stands before a command that needs root; null if there is no way to be root. */
   readonly sudo: string | null;
@@ -76,7 +76,7 @@ function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
 }
 
 /** Reads what the script has printed. */
-function surveyIn(host: Host, printed: string): Survey {
+function inventoryIn(host: Host, printed: string): Inventory {
   const lines = printed.split('\n').map((line) => line.split(' '));
   const all = (word: string): string[][] => lines.filter(([first]) => first === word).map((line) => line.slice(1));
   const one = (word: string): string => all(word)[0]?.join(' ') ?? '';
@@ -99,13 +99,13 @@ function surveyIn(host: Host, printed: string): Survey {
   };
 }
 
-export async function survey(host: Host, { servers }: Fleet): Promise<Survey> {
+export async function takeInventory(host: Host, { servers }: Fleet): Promise<Inventory> {
   const names = [...new Set(servers.map(({ address }) => splitAddress(address).host))];
-  return surveyIn(host, await runOn(host, 'find out what is possible', script(host.root, names)));
+  return inventoryIn(host, await runOn(host, 'find out what is possible', script(host.root, names)));
 }
 
 /** Says why a host cannot do something, or gives null. */
-export type Need = (survey: Survey) => string | null;
+export type Need = (inventory: Inventory) => string | null;
 
 export const ROOT: Need = ({ sudo }) => (sudo === null ? 'its user is not root, and `sudo -n` fails' : null);
 export const OWN_DISK: Need = ({ diskObstacle }) => diskObstacle;
@@ -122,6 +122,6 @@ export const DEFAULT_QDISCS: Need = ({ devices }) => {
   return device === undefined ? null : `${device} has a qdisc of yours (${qdisc}), which would have to be replaced`;
 };
 
-export function obstacleOf(surveyed: Survey, needs: readonly Need[]): string | null {
-  return needs.map((need) => need(surveyed)).find((reason) => reason !== null) ?? null;
+export function obstacleOf(inventory: Inventory, needs: readonly Need[]): string | null {
+  return needs.map((need) => need(inventory)).find((reason) => reason !== null) ?? null;
 }

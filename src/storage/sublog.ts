@@ -91,8 +91,8 @@ function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Pro
 }
 
 /** One numbered log of a `DurableLog`. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
-export class LogGroup {
-  readonly #group: number;
+export class Sublog {
+  readonly #sublog: number;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
@@ -103,9 +103,9 @@ export class LogGroup {
   #placed: boolean;
 
   /** @internal */
-  constructor(group: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
-    const { logStart, tail } = journal.group(group);
-    this.#group = group;
+  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
+    const { logStart, tail } = journal.sublog(sublog);
+    this.#sublog = sublog;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
@@ -113,7 +113,7 @@ export class LogGroup {
     this.#durableIndex = tail.index;
     this.#startIndex = logStart.index;
     this.#appender = {
-      group,
+      sublog,
       nextIndex: tail.index + 1,
       durableThrough: (index) => {
         this.#durableIndex = index;
@@ -210,7 +210,7 @@ export class LogGroup {
       lastIndex: () => this.#durableIndex,
       refusal: () => this.#commit.refusal,
       grown: (signal) => this.#readers.wait(signal),
-      readBatches: (fromIndex, maxBytes) => this.#journal.read(this.#group, fromIndex, maxBytes),
+      readBatches: (fromIndex, maxBytes) => this.#journal.read(this.#sublog, fromIndex, maxBytes),
     };
   }
 
@@ -228,7 +228,7 @@ export class LogGroup {
     if (index <= this.#startIndex) return;
     // Pass earlier appends to the journal before the truncation, to keep the order of the calls.
     this.#commit.submit();
-    const ticket = this.#journal.truncatePrefix(this.#group, index, TERM);
+    const ticket = this.#journal.truncatePrefix(this.#sublog, index, TERM);
     this.#startIndex = index;
     await this.#commit.whenDurable(ticket);
   }
@@ -246,7 +246,7 @@ export class LogGroup {
 
   #takePlace(): void {
     if (this.#placed) return;
-    const refusal = this.#logLimit.take(this.#group);
+    const refusal = this.#logLimit.take(this.#sublog);
     if (refusal !== null) throw refusal;
     this.#placed = true;
   }

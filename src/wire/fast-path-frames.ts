@@ -14,14 +14,14 @@ import { encodeMessage } from './message.ts';
 const FRAME = { checked: 4, frameBytes: 12 } as const;
 const APPEND = { prevIndex: 48, prevTerm: 56, commit: 64, round: 72, echo: 80, lease: 81, timeout: 85 } as const;
 const REPLY = { index: 48, term: 56, round: 65, lease: 73, fsync: 77 } as const;
-const BATCH = { kind: 5, group: 8, term: 16, firstIndex: 24, timestamp: 32, count: 40, bodyBytes: 44 } as const;
+const BATCH = { kind: 5, sublog: 8, term: 16, firstIndex: 24, timestamp: 32, count: 40, bodyBytes: 44 } as const;
 const COMMAND = 1;
 const FILLER = 5;
 const TWO_32 = 2 ** 32;
 /** The batches of an append begin at this offset. */
 export const APPEND_HEAD_BYTES = 89;
 
-export class LaneFrames {
+export class FastPathFrames {
   readonly term: Term;
   /** The fields of the append that `read` has last accepted. `count`: the entries of all its batches. */
   count = 0;
@@ -78,7 +78,7 @@ export class LaneFrames {
     let total = 0;
     for (let at = APPEND_HEAD_BYTES; at < frame.length; ) {
       const body = at + BATCH_HEADER_BYTES;
-      if (body > frame.length || u64At(frame, at + BATCH.group) !== 0) return 0;
+      if (body > frame.length || u64At(frame, at + BATCH.sublog) !== 0) return 0;
       if (frame[at + BATCH.kind] !== COMMAND && frame[at + BATCH.kind] !== FILLER) return 0;
       if (u64At(frame, at + BATCH.term) !== this.term || u64At(frame, at + BATCH.firstIndex) !== tail + total + 1)
         return 0;

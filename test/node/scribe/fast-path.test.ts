@@ -1,4 +1,4 @@
-/** Two scribes on real journals get the same frames and events. One has a lane. Nothing may tell them apart. */
+/** Two scribes on real journals get the same frames and events. One has a fast path. Nothing may tell them apart. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '../../../src/base/addon/addon.ts';
@@ -12,7 +12,7 @@ import type { Journal } from '../../../src/storage/journal.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
-import { APPEND_HEAD_BYTES, LaneFrames } from '../../../src/wire/lane-frames.ts';
+import { APPEND_HEAD_BYTES, FastPathFrames } from '../../../src/wire/fast-path-frames.ts';
 import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { freshJournal, IDENTITY, temporaryDirectory } from '../../storage/temporary.ts';
@@ -39,7 +39,12 @@ class Scribe {
   taken = 0;
   #said: unknown[] = [];
 
-  constructor(journal: Journal, start: Awaited<ReturnType<typeof recoverLog>>, clock: ManualClock, hasLane: boolean) {
+  constructor(
+    journal: Journal,
+    start: Awaited<ReturnType<typeof recoverLog>>,
+    clock: ManualClock,
+    hasFastPath: boolean,
+  ) {
     const reply = (to: PeerKey, frame: Uint8Array): boolean => this.#said.push([to, decodeMessage(frame)]) > 0;
     this.journal = journal;
     this.store = new Store(journal);
@@ -49,19 +54,19 @@ class Scribe {
       timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 400, presumedLeaseMillis: 0 },
       clock,
       send: (to, message) => reply(to, encodeMessage(message)),
-      ...(hasLane && { frames: { store: this.store, reply } }),
+      ...(hasFastPath && { frames: { store: this.store, reply } }),
       want: () => undefined,
       failed: (error) => assert.fail(error as Error),
       repaired: () => undefined,
     });
   }
 
-  static async open(clock: ManualClock, hasLane: boolean): Promise<Scribe> {
+  static async open(clock: ManualClock, hasFastPath: boolean): Promise<Scribe> {
     const { scribeId, storageUuid } = IDENTITY;
     const members = { scribes: [{ scribeId, storageUuid, address: 's:1' }] };
     const genesis = [encodeConfigurationBatch({ term: 1, firstIndex: 1, timestampMillis: 0 }, members).bytes];
-    const { journal } = await freshJournal(temporaryDirectory(), { genesis, hardState: { group: 0, term: 1 } });
-    return new Scribe(journal, await recoverLog(journal, null), clock, hasLane);
+    const { journal } = await freshJournal(temporaryDirectory(), { genesis, hardState: { sublog: 0, term: 1 } });
+    return new Scribe(journal, await recoverLog(journal, null), clock, hasFastPath);
   }
 
   receive(from: PeerKey, frame: Uint8Array): void {
@@ -79,7 +84,7 @@ class Scribe {
   /** Its state, and what it has said since the last call. */
   observe(): unknown {
     const { hardState, tail, durableTail, commit, following } = this.driver.core;
-    const stored = { ...this.journal.group(0), position: this.store.sizes.position };
+    const stored = { ...this.journal.sublog(0), position: this.store.sizes.position };
     return { said: this.#said.splice(0), hardState, tail, durableTail, commit, following, stored };
   }
 }
@@ -114,12 +119,12 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
   });
 }
 
-test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its core alone does', async (context) => {
+test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what its core alone does', async (context) => {
   const clock = new ManualClock();
   const random = new Random(35);
   const both = await Promise.all([Scribe.open(clock, false), Scribe.open(clock, true)]);
   context.after(() => Promise.all(both.map(({ journal }) => journal.close())));
-  const [plain, laned] = both;
+  const [plain, fast] = both;
   const { core } = plain.driver;
   const step = (event: ScribeEvent): void => both.forEach(({ driver }) => void driver.step(event));
   const receive = (from: Worker, frame: Uint8Array): void => both.forEach((one) => void one.receive(from.key, frame));
@@ -177,18 +182,18 @@ test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its 
       unsynced = unsynced.slice(count);
     } else append(round);
     unsynced.push(plain.store.ticket);
-    assert.deepEqual(laned.observe(), plain.observe(), `round ${round}`);
+    assert.deepEqual(fast.observe(), plain.observe(), `round ${round}`);
   }
   assert.equal(plain.taken, 0);
-  assert.ok(laned.taken > ROUNDS / 10, `the lane took only ${laned.taken} appends`);
+  assert.ok(fast.taken > ROUNDS / 10, `the fast path took only ${fast.taken} appends`);
   assert.ok(term > 10, `only ${term} terms`);
 });
 
-test('the lane takes filler, so that a benchmark measures the way of commands', () => {
+test('the fast path takes filler, so that a benchmark measures the way of commands', () => {
   const { incarnation } = WORKERS[0]!.peer.identity;
   const body = [encodeEntry(new Uint8Array(3)), encodeEntry(new Uint8Array(5))];
   const batches = [encodeBatch({ kind: 'filler', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
   const rest = { commit: 7, round: 0, echo: false, leaseMillis: 0, leaderTimeoutMillis: 0 };
   const frame = encodeMessage({ kind: 'append', term: 2, incarnation, prev: { index: 7, term: 2 }, batches, ...rest });
-  assert.ok(new LaneFrames(2, incarnation).read(frame, 7));
+  assert.ok(new FastPathFrames(2, incarnation).read(frame, 7));
 });

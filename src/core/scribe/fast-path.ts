@@ -1,7 +1,7 @@
 /**
  * The short way for the two events that make up nearly all of a scribe's work: the present leader continues the log with
- * commands, and they become durable. The core grants a lane when nothing else is going on, and revokes it with its next
- * step. A lane changes the core's own state, exactly as that step would, so the core is never behind.
+ * commands, and they become durable. The core grants a fast path when nothing else is going on, and revokes it with its next
+ * step. A fast path changes the core's own state, exactly as that step would, so the core is never behind.
  */
 import type { EntryId, Index } from '../types.ts';
 import type { Heard, HeardLeader, Leader } from './heard-leader.ts';
@@ -12,22 +12,22 @@ export interface Continuation extends Heard {
   readonly count: number;
 }
 
-/** What a lane may read and change of the core, besides the log and the leader. */
-export interface LaneGrant {
+/** What a fast path may read and change of the core, besides the log and the leader. */
+export interface FastPathGrant {
   readonly commit: Index;
   committed(id: EntryId): void;
   /** Notes a completed write. Returns true if `durable` was not acknowledged before. */
   synced(durable: Index, fsyncMicros: number): boolean;
 }
 
-export class Lane {
+export class FastPath {
   readonly leader: Leader;
   readonly #log: ScribeLog;
   readonly #heard: HeardLeader;
-  readonly #grant: LaneGrant;
+  readonly #grant: FastPathGrant;
   #commit: Index;
 
-  constructor(leader: Leader, log: ScribeLog, heard: HeardLeader, grant: LaneGrant) {
+  constructor(leader: Leader, log: ScribeLog, heard: HeardLeader, grant: FastPathGrant) {
     this.leader = leader;
     this.#log = log;
     this.#heard = heard;

@@ -8,19 +8,19 @@ import { type Label, manifestOf, type ObjectId, type Proof } from '../../../wire
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { LogStart } from '../retention/log-start.ts';
 
-export interface IntakeOptions {
+export interface UploadValidationOptions {
   readonly store: ObjectStore;
   readonly core: Pick<ScribeCore, 'mayStore' | 'takes'>;
   readonly logStart: Pick<LogStart, 'hasSpaceFor' | 'moveUp'>;
   readonly history: Pick<History, 'note'>;
 }
 
-export class Intake {
+export class UploadValidation {
   readonly store: ObjectStore;
-  readonly #options: IntakeOptions;
+  readonly #options: UploadValidationOptions;
   #newest: ObjectId | undefined;
 
-  constructor(options: IntakeOptions) {
+  constructor(options: UploadValidationOptions) {
     this.store = options.store;
     this.#options = options;
     this.#newest = this.store.proven.at(-1)?.id;

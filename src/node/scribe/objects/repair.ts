@@ -13,8 +13,8 @@ import type { StoredObject } from '../../../storage/objects/stored-objects.ts';
 import type { ListedObject } from '../../../wire/object-protocol.ts';
 import { type ObjectId, type Proof, partsOf } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Intake } from './intake.ts';
 import { ObjectService } from './service.ts';
+import type { UploadValidation } from './upload-validation.ts';
 
 /** The peers may need a moment to make durable what this scribe has missed. */
 const SOON_MILLIS = 200;
@@ -29,9 +29,9 @@ const BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 const MAX_LISTED = 16;
 const UNKNOWN: IncompleteObject = { id: '', kind: 'snapshot', index: null, blocks: 1 };
 
-export interface MenderOptions {
+export interface ObjectRepairOptions {
   readonly access: Access;
-  readonly intake: Intake;
+  readonly uploads: UploadValidation;
   readonly log: Logger;
   /** Addresses of the other scribes; null while this disk may store nothing. */
   peers(): readonly string[] | null;
@@ -41,8 +41,8 @@ export interface MenderOptions {
   tail(): number;
 }
 
-export class Mender {
-  readonly #options: MenderOptions;
+export class ObjectRepair {
+  readonly #options: ObjectRepairOptions;
   readonly #stopping = new AbortController();
   /** This scribe's own disk, as one more source of blocks. */
   readonly #self: ObjectHolder;
@@ -55,8 +55,8 @@ export class Mender {
   #cancel = (): void => {};
   #isMending = false;
 
-  constructor(options: MenderOptions) {
-    const service = new ObjectService(options.intake, () => {});
+  constructor(options: ObjectRepairOptions) {
+    const service = new ObjectService(options.uploads, () => {});
     this.#options = options;
     this.#self = { address: 'this disk', call: (call) => service.call(call) };
     this.#later();
@@ -75,7 +75,7 @@ export class Mender {
   }
 
   status(): ObjectsStatus {
-    const { store } = this.#options.intake;
+    const { store } = this.#options.uploads;
     const { all } = store;
     const damaged = [
       ...all
@@ -117,8 +117,8 @@ export class Mender {
 
   /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
   async #mend(): Promise<readonly unknown[]> {
-    const { access, intake, peers } = this.#options;
-    const { store } = intake;
+    const { access, uploads, peers } = this.#options;
+    const { store } = uploads;
     const addresses = peers();
     if (addresses === null) return [];
     return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
@@ -128,8 +128,8 @@ export class Mender {
       const { answers } = await listObjects(links, 1);
       const listed = answers.flatMap(({ objects }) => objects);
       for (const { id, proven } of listed)
-        if (proven !== null && store.find(id) !== undefined && intake.takes(proven.snapshot))
-          await attempt(intake.prove(id, proven.proof));
+        if (proven !== null && store.find(id) !== undefined && uploads.takes(proven.snapshot))
+          await attempt(uploads.prove(id, proven.proof));
       const wanted = this.#wanted(listed);
       if (answers.length > 0) this.#missing.clear();
       for (const { id, proven } of wanted)
@@ -147,43 +147,43 @@ export class Mender {
 
   get #isStartMissing(): boolean {
     const logStart = this.#options.logStart();
-    return logStart > 0 && this.#options.intake.store.atStart(logStart) === null;
+    return logStart > 0 && this.#options.uploads.store.atStart(logStart) === null;
   }
 
   /** Of the objects that this scribe lacks: all bundles, the snapshot that the log starts after, and the newest one. Older ones may have been dropped on purpose. */
   #wanted(listed: readonly ListedObject[]): readonly ListedObject[] {
-    const { intake, logStart } = this.#options;
+    const { uploads, logStart } = this.#options;
     const indexOf = ({ proven }: ListedObject): number => proven?.snapshot.id.index ?? 0;
     const snapshots = listed
-      .filter(({ proven }) => proven !== null && intake.takes(proven.snapshot))
+      .filter(({ proven }) => proven !== null && uploads.takes(proven.snapshot))
       .sort((one, other) => indexOf(other) - indexOf(one) || Number(other.isWhole) - Number(one.isWhole));
     const wanted = [
       ...listed.filter(({ proven }) => proven === null),
       snapshots.find((object) => this.#isStartMissing && indexOf(object) === logStart()),
-      snapshots.find((object) => indexOf(object) > (intake.store.newest?.id.index ?? 0)),
+      snapshots.find((object) => indexOf(object) > (uploads.store.newest?.id.index ?? 0)),
     ].filter((object) => object !== undefined);
-    const absent = wanted.filter(({ id }) => intake.store.find(id) === undefined);
+    const absent = wanted.filter(({ id }) => uploads.store.find(id) === undefined);
     return [...new Map(absent.map((object) => [object.id, object])).values()];
   }
 
   /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that hurries, or it might never catch up. */
   async #fetch(holders: readonly ObjectHolder[], id: ObjectId, proof: Proof | null, covers = 0): Promise<void> {
-    const { intake, log } = this.#options;
+    const { uploads, log } = this.#options;
     const reader = await ObjectReader.open(holders, id);
     const { descriptor } = reader;
-    const upload = intake.begin(descriptor.bytes, covers);
+    const upload = uploads.begin(descriptor.bytes, covers);
     try {
       let since = systemClock.now();
       for await (const block of reader.blocks()) {
-        await intake.store.write(upload, block);
+        await uploads.store.write(upload, block);
         const missing = this.#missing.get(id);
         if (missing !== undefined)
           this.#missing.set(id, { ...missing, blocks: descriptor.blocks - upload.sums.blocks });
         since = await this.#throttle(since, covers > this.#options.tail() ? 0 : block.length);
       }
-      await intake.complete(upload, { descriptor, proof });
+      await uploads.complete(upload, { descriptor, proof });
     } finally {
-      intake.store.abandon(upload);
+      uploads.store.abandon(upload);
     }
     this.#missing.delete(id);
     log.info({ id, kind: descriptor.kind, bytes: descriptor.bytes }, 'an object was copied to this disk');
@@ -191,7 +191,7 @@ export class Mender {
 
   /** Repairs every block of which there is a good copy, and then rejects if there is none of another. */
   async #repair(holders: readonly ObjectHolder[], object: Readonly<StoredObject>): Promise<void> {
-    const { intake, log } = this.#options;
+    const { uploads, log } = this.#options;
     const { id, descriptor, damage } = object;
     const reader = await ObjectReader.open(holders, id);
     const errors: unknown[] = [];
@@ -202,7 +202,7 @@ export class Mender {
         errors.push(error);
       });
       if (bytes === undefined) continue;
-      await intake.repair(id, part, bytes);
+      await uploads.repair(id, part, bytes);
       this.#repairedBlocks++;
       log.info({ id, kind: descriptor.kind, block: part }, 'a damaged block was repaired from another scribe');
       await this.#throttle(since, bytes.length);

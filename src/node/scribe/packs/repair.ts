@@ -1,6 +1,6 @@
 /**
  * Fetches the packs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
- * and then, to find damage before the last good copy has some too. Like the mender of objects, it needs no leader.
+ * and then, to find damage before the last good copy has some too. It needs no leader.
  */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -30,7 +30,7 @@ const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 const SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 
-export interface PackMenderOptions {
+export interface PackRepairOptions {
   readonly access: Access;
   readonly keeper: PackKeeper;
   readonly log: Logger;
@@ -40,8 +40,8 @@ export interface PackMenderOptions {
   isJoining(): boolean;
 }
 
-export class PackMender {
-  readonly #options: PackMenderOptions;
+export class PackRepair {
+  readonly #options: PackRepairOptions;
   readonly #stopping = new AbortController();
   #missing: readonly number[] = [];
   #repaired = 0;
@@ -52,7 +52,7 @@ export class PackMender {
   #cancelRound = (): void => {};
   #cancelScrub = (): void => {};
 
-  constructor(options: PackMenderOptions) {
+  constructor(options: PackRepairOptions) {
     this.#options = options;
     options.keeper.files.onDamage = (id, why) => {
       options.log.error({ id, why }, 'a pack is damaged on this disk; it is asked of the other scribes');

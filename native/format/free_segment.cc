@@ -1,4 +1,4 @@
-#include "format/spare.h"
+#include "format/free_segment.h"
 
 #include <algorithm>
 
@@ -8,16 +8,16 @@
 namespace scriptorium {
 namespace {
 
-constexpr char kSparePrefix[] = "spare-";
-constexpr char kSpareSuffix[] = ".seg";
+constexpr char kFreeSegmentPrefix[] = "spare-";
+constexpr char kFreeSegmentSuffix[] = ".seg";
 constexpr size_t kReadChunkBytes = 256 << 10;
 
 // Copies the checksums at the end of a full segment file to `table`. Returns false if they are missing or invalid.
-bool FillFromSums(File& file, uint64_t spare, const SegmentHeader& next, uint8_t* table) {
+bool FillFromSums(File& file, uint64_t free_segment, const SegmentHeader& next, uint8_t* table) {
   Identity identity;
   identity.cluster_id = next.cluster_id;
   identity.storage_uuid = next.storage_uuid;
-  Result<ReadSegmentHeader> former = LoadSegmentHeader(file, spare, identity);
+  Result<ReadSegmentHeader> former = LoadSegmentHeader(file, free_segment, identity);
   if (!former.ok() || former.value().header.segment_bytes != next.segment_bytes) return false;
   // If new blocks will overwrite the file's old headers, compute all checksums again: none are stored for the headers.
   if (former.value().header.blocks_begin() > next.blocks_begin()) return false;
@@ -25,10 +25,10 @@ bool FillFromSums(File& file, uint64_t spare, const SegmentHeader& next, uint8_t
   return loaded.ok() && loaded.value();
 }
 
-// Fills `table` with a checksum for each sector of a spare file. Reads the whole file if it stores no checksums.
-Status NoteContent(File& file, uint64_t spare, const SegmentHeader& next, const std::atomic<bool>* abandon,
+// Fills `table` with a checksum for each sector of a free segment. Reads the whole file if it stores no checksums.
+Status NoteContent(File& file, uint64_t free_segment, const SegmentHeader& next, const std::atomic<bool>* abandon,
                    uint8_t* table) {
-  if (FillFromSums(file, spare, next, table)) return Status();
+  if (FillFromSums(file, free_segment, next, table)) return Status();
   AlignedBuffer chunk(kReadChunkBytes, kMaxAlignment);
   for (uint64_t offset = 0; offset < next.segment_bytes; offset += chunk.size()) {
     if (abandon->load(std::memory_order_relaxed)) return Status(Code::kClosed, "preparing a segment was abandoned");
@@ -40,11 +40,11 @@ Status NoteContent(File& file, uint64_t spare, const SegmentHeader& next, const 
 }
 
 // Writes new headers and the checksums of the old data to the front of a file that was a segment, and syncs the file.
-Status Recycle(File& file, uint64_t spare, SegmentHeader* header, PriorContent* prior,
+Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorContent* prior,
                const std::atomic<bool>* abandon) {
   const uint64_t table_bytes = PriorTableBytes(header->segment_bytes);
   auto table = std::make_shared<AlignedBuffer>(table_bytes, kSectorBytes);
-  if (Status status = NoteContent(file, spare, *header, abandon, table->data()); !status.ok()) return status;
+  if (Status status = NoteContent(file, free_segment, *header, abandon, table->data()); !status.ok()) return status;
   header->used_before = true;
   header->prior_crc = Crc32c(table->data(), table_bytes);
   // The front has two copies of the header, the checksums and padding.
@@ -67,14 +67,15 @@ Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* 
 
 }  // namespace
 
-std::string SpareName(uint64_t number) { return kSparePrefix + HexNumber(number) + kSpareSuffix; }
+std::string FreeSegmentName(uint64_t number) { return kFreeSegmentPrefix + HexNumber(number) + kFreeSegmentSuffix; }
 
-std::optional<uint64_t> ParseSpareName(const std::string& name) {
-  return ParseNumberedName(name, kSparePrefix, kSpareSuffix);
+std::optional<uint64_t> ParseFreeSegmentName(const std::string& name) {
+  return ParseNumberedName(name, kFreeSegmentPrefix, kFreeSegmentSuffix);
 }
 
-Status CheckSpare(FileSystem& files, const std::string& directory, uint64_t spare, uint64_t bytes, bool direct) {
-  const std::string path = JoinPath(directory, SpareName(spare));
+Status CheckFreeSegment(FileSystem& files, const std::string& directory, uint64_t free_segment, uint64_t bytes,
+                        bool direct) {
+  const std::string path = JoinPath(directory, FreeSegmentName(free_segment));
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
   if (!file.ok()) return file.status();
   Result<uint64_t> size = file.value()->Size();
@@ -83,14 +84,14 @@ Status CheckSpare(FileSystem& files, const std::string& directory, uint64_t spar
   return file.value()->Reuse(bytes);
 }
 
-Result<MadeSegment> UseSpare(FileSystem& files, const std::string& directory, uint64_t spare, SegmentHeader header,
-                             bool direct, const std::atomic<bool>* abandon) {
-  const std::string path = JoinPath(directory, SpareName(spare));
+Result<MadeSegment> UseFreeSegment(FileSystem& files, const std::string& directory, uint64_t free_segment,
+                                   SegmentHeader header, bool direct, const std::atomic<bool>* abandon) {
+  const std::string path = JoinPath(directory, FreeSegmentName(free_segment));
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
   if (!file.ok()) return file.status();
   PriorContent prior;
-  Status status = spare >= kFirstNewSpare ? UseNew(*file.value(), header, abandon)
-                                          : Recycle(*file.value(), spare, &header, &prior, abandon);
+  Status status = free_segment >= kFirstNewFreeSegment ? UseNew(*file.value(), header, abandon)
+                                                       : Recycle(*file.value(), free_segment, &header, &prior, abandon);
   if (status.ok()) status = files.Rename(path, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
   if (!status.ok()) return status;
