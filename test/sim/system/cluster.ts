@@ -102,6 +102,13 @@ export class Cluster {
     );
   }
 
+  /** It does not run yet. */
+  addWorker(): Worker {
+    const worker = servers<WorkerNode>('w', 7201, this.workers.length + 1).at(-1) as Worker;
+    this.workers.push(worker);
+    return worker;
+  }
+
   startWorker(worker: Worker): void {
     const module = this.install(worker, this.image);
     const options = { ...this.scribeContacts, workerId: worker.name, snapshotLogBytes: SNAPSHOT_LOG_BYTES };

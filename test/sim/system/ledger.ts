@@ -12,7 +12,12 @@ export interface Traits {
   /** What goes wrong with snapshots once the state has `flawFrom` commands. */
   readonly flaw: 'none' | 'loses-first' | 'loses-last' | 'restores-less' | 'throws';
   readonly flawFrom: number;
+  /** The only worker that can load it, as if the others lacked a native package. */
+  readonly onlyOn?: string;
 }
+
+/** A command that ends the thread. */
+export const POISON = Uint8Array.of(0);
 
 /** A command's number, and the version that applied it. */
 export type Line = readonly [command: number, version: number];
@@ -24,11 +29,13 @@ export function answerTo(lines: readonly Line[]): string {
   return `${lines.length} ${lines.at(-1)} ${hash}`;
 }
 
-function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom }: Traits): StateMachine {
+function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom, onlyOn }: Traits): StateMachine {
+  if (onlyOn !== undefined && onlyOn !== process.title) throw new Error('a package is not installed');
   let lines: Line[] = [];
   const shows = (one: Traits['flaw']): boolean => flaw === one && lines.length >= flawFrom;
   return {
     apply(command) {
+      if (command.length === 1) process.exit(1);
       lines.push([Buffer.from(command.subarray(0, 4)).readUInt32LE(), version]);
       return Buffer.from(answerTo(lines));
     },

@@ -24,6 +24,40 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'node/machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
   },
   {
+    name: 'entries after the order to swap are applied together with those before it',
+    scenario: 'deploys',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/worker/apply/applier.js',
+        find: 'if (batches.length > 0 && batch.swap !== undefined)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'a state machine that has stopped is not built anew when the entry is skipped',
+    scenario: 'poison',
+    caughtBy: 'stopped-after-skip',
+    seed: 1,
+    patches: [{ file: 'node/worker/apply/orders.js', find: 'poison.stuckAt === index ||', replace: '' }],
+  },
+  {
+    name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',
+    scenario: 'poison',
+    caughtBy: 'apply-order',
+    seed: 1,
+    patches: [{ file: 'node/worker/apply/applier.js', find: 'batch.firstIndex !== this.#taken + 1 ||', replace: '' }],
+  },
+  {
+    name: 'a worker that has stopped takes over from another one that has stopped',
+    scenario: 'missingCode',
+    caughtBy: 'served-by-nobody',
+    seed: 2,
+    patches: [{ file: 'node/worker/driver.js', find: 'if (isOffer && !this.isServing)', replace: 'if (false)' }],
+  },
+  {
     name: 'a deploy passes the state through a snapshot that was never proven',
     scenario: 'lossy',
     caughtBy: 'answer-not-rebuilt',

@@ -1,9 +1,11 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 
+import { hashOf } from '../../../src/node/machine/code.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
+import { POISON, sourceOf } from './ledger.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
 import { packs } from './pack-scenario.ts';
 import {
@@ -89,6 +91,71 @@ async function deploys(world: World): Promise<void> {
     if (way === 'flawed') cluster.image = before;
   }
   await witness.judge();
+}
+
+/** M07: a server or the power fails just when the first worker has obeyed the order to run other code. */
+async function swaps(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness } = stage;
+  for (let version = 2; version <= 3; version++) {
+    cluster.image = { ...cluster.image, version };
+    for (const worker of cluster.workers) cluster.kill(worker);
+    cluster.startAll();
+    const obeyed = new RegExp(`the log names the state machine.*${hashOf(sourceOf(cluster.image))}`);
+    const isObeyed = await world.until(60_000, () => world.trace.some((line) => obeyed.test(line)), 2);
+    demand(isObeyed, 'deploy-never-ends', () => `version ${version} is not ordered`);
+    await disturb(stage);
+    await witness.demandWrites(10, PROGRESS);
+    const answer = witness.told.at(-1)?.answer ?? '';
+    demand(answer.includes(`,${version} `), 'answer-of-other-code', () => `"${answer}" after version ${version}`);
+  }
+  await witness.judge();
+}
+
+/**
+ * M07: four workers cannot load the code that the log names, so they stop before that entry, and one of them leads. The
+ * fifth must come to lead although nobody helps. It deploys their code, and they go on from its snapshot.
+ */
+async function missingCode(world: World): Promise<void> {
+  const { cluster, witness, random } = await begin(world, { onlyOn: 'w1' }, 1);
+  for (const worker of cluster.workers) cluster.kill(worker);
+  const { onlyOn: _, ...image } = cluster.image;
+  cluster.image = { ...image, version: 2 };
+  for (let added = 0; added < 4; added++) cluster.startWorker(cluster.addWorker());
+  await world.sleep(random.integer(4000, 8000));
+  cluster.startAll();
+  // A worker that has stopped offers its lead every two election timeouts, and the three others may be asked first.
+  await witness.demandWrites(1, 'served-by-nobody', 12_000);
+  const areReady = await world.until(60_000, () => cluster.workers.every(({ node }) => node?.whyNotReady() === null));
+  demand(areReady, 'stopped-with-code', () => `${cluster.workers.map(({ node }) => node?.whyNotReady())}`);
+  await witness.judge();
+}
+
+/** M06 R33: commands end every thread that applies them. An operator has the entry skipped that the workers name. */
+async function poison(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
+  const client = await cluster.connect('poisoner');
+  const isCured = async (): Promise<boolean> => {
+    const reasons = cluster.workers.map(({ node }) => node?.whyNotReady());
+    const index = /skip --index (\d+)/.exec(`${reasons}`)?.[1];
+    if (index !== undefined)
+      await skipEntry(cluster.contacts, Number(index)).catch((error: unknown) => world.note(`not skipped: ${error}`));
+    return reasons.every((reason) => reason === null);
+  };
+  for (let round = 0; round < 2; round++) {
+    const answer = await client.propose(POISON, { deadlineMillis: 2000 }).catch(() => null);
+    demand(answer === null, 'poison-answered', () => `at ${answer?.index}`);
+    if (random.chance(0.5)) await disturb(stage);
+    demand(await world.until(60_000, isCured), 'stopped-after-skip', () => `${world.trace.at(-1)}`);
+    await witness.demandWrites(10, 'stopped-after-skip', 30_000);
+    if (random.chance(0.5)) await snapshot(stage);
+  }
+  await witness.judge();
+  // A thread refuses entries after a gap, so only the log of its worker shows that it was given some.
+  const gap = world.trace.find((line) => line.includes('the state machine expects index'));
+  demand(gap === undefined, 'apply-order', () => `${gap}`);
 }
 
 /** Every scribe's copy of the objects rots, each in other places, so that only the blocks of all of them make a whole. */
@@ -300,6 +367,9 @@ export const SCENARIOS = {
   crashes,
   lossy,
   deploys,
+  swaps,
+  missingCode,
+  poison,
   rot,
   lostObjects,
   feed,

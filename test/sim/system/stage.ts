@@ -27,10 +27,14 @@ export interface Stage extends Scene {
   readonly witness: Witness;
 }
 
-export async function begin(world: World, traits: Partial<Traits> = {}): Promise<Stage> {
+export async function begin(world: World, traits: Partial<Traits> = {}, workers?: number): Promise<Stage> {
   const random = world.random.fork();
   const sound = { version: 1, hasDigest: random.chance(0.5), ballastBytes: random.pick([0, 300_000]) };
-  const cluster = new Cluster(world, { ...sound, flaw: 'none', flawFrom: 0, ...traits }, random.integer(1, 4));
+  const cluster = new Cluster(
+    world,
+    { ...sound, flaw: 'none', flawFrom: 0, ...traits },
+    workers ?? random.integer(1, 4),
+  );
   world.note(`${cluster.workers.length} workers with ${JSON.stringify(cluster.image)}`);
   await cluster.format();
   cluster.startAll();

@@ -52,8 +52,8 @@ export class World {
   }
 
   /** Resolves with false if `holds` is still false after `millis`. */
-  async until(millis: number, holds: () => boolean | Promise<boolean>): Promise<boolean> {
-    for (const end = this.schedule.now + millis; !(await holds()); await this.sleep(250))
+  async until(millis: number, holds: () => boolean | Promise<boolean>, everyMillis = 250): Promise<boolean> {
+    for (const end = this.schedule.now + millis; !(await holds()); await this.sleep(everyMillis))
       if (this.schedule.now >= end) return false;
     return true;
   }

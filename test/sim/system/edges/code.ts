@@ -21,6 +21,7 @@ export interface Modules {
   'ops/operator/control/snapshots.js': typeof import('../../../../src/ops/operator/control/snapshots.ts');
   'ops/operator/files/snapshot-file.js': typeof import('../../../../src/ops/operator/files/snapshot-file.ts');
   'ops/operator/control/members.js': typeof import('../../../../src/ops/operator/control/members.ts');
+  'ops/operator/control/skip.js': typeof import('../../../../src/ops/operator/control/skip.ts');
   'ops/operator/files/cluster-file.js': typeof import('../../../../src/ops/operator/files/cluster-file.ts');
   'ops/operator/monitor/cluster-status.js': typeof import('../../../../src/ops/operator/monitor/cluster-status.ts');
   'ops/operator/monitor/overview.js': typeof import('../../../../src/ops/operator/monitor/overview.ts');
@@ -36,6 +37,7 @@ const CALLED: readonly (keyof Modules)[] = [
   'ops/operator/control/snapshots.js',
   'ops/operator/files/snapshot-file.js',
   'ops/operator/control/members.js',
+  'ops/operator/control/skip.js',
   'ops/operator/files/cluster-file.js',
   'ops/operator/monitor/cluster-status.js',
   'ops/operator/monitor/overview.js',

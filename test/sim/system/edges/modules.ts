@@ -43,7 +43,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     'simulated:node/machine/programs/load.js': () => ({
       // The only built-in state machine that is simulated comes from the thread's copy of the code, which has the mutants.
       loadProgram: async (program: Program) =>
-        'module' in program ? owner.load('apps/logs/state/machine.js').default : evaluate(program.text),
+        'module' in program ? owner.load('apps/logs/state/machine.js').default : evaluate(program.text, owner),
       rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     piscina: () => poolsOf(owner),
@@ -89,4 +89,5 @@ export function modulesFor(owner: Process): (name: string) => unknown {
 }
 
 /** Runs the module of a state machine, which has one statement: its default export. */
-const evaluate = (text: string): unknown => new Function(text.replace('export default', 'return'))();
+const evaluate = (text: string, thread: Process): unknown =>
+  new Function('process', text.replace('export default', 'return'))({ title: thread.name, exit: () => thread.kill() });

@@ -85,11 +85,14 @@ export const mailboxes = {
 class Thread extends EventEmitter {
   readonly #owner: Process;
   readonly #inside: Process;
+  readonly #forgetExit: () => void;
 
   constructor(owner: Process) {
     super();
     this.#owner = owner;
     this.#inside = new Process(owner.world, owner.name, owner);
+    // A thread that exits by itself cannot be stopped inside the call. Its death is told at once, and all it does later is lost.
+    this.#forgetExit = this.#inside.onKill(() => this.emit('exit', 1));
   }
 
   run(mailbox: Mailbox): Promise<void> {
@@ -100,6 +103,7 @@ class Thread extends EventEmitter {
 
   async terminate(): Promise<void> {
     if (!this.#inside.isAlive) return;
+    this.#forgetExit();
     this.#inside.kill();
     await this.#owner.later(1, () => this.emit('exit', 1));
   }
