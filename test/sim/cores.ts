@@ -6,7 +6,6 @@
 import { ScribeCore } from '../../src/core/scribe/core.ts';
 import { WorkerCore } from '../../src/core/worker/core.ts';
 import { ScribeDriver } from '../../src/node/scribe/driver.ts';
-import { Orders } from '../../src/node/worker/apply/orders.ts';
 import { WorkerDriver } from '../../src/node/worker/driver.ts';
 import type { Image, ScribeDisk } from './disk.ts';
 import type { LogTree } from './log-tree.ts';
@@ -18,9 +17,8 @@ export interface Cores {
   readonly ScribeDriver: typeof ScribeDriver;
   /** What runs the worker's machine, with proposals and reads. */
   readonly WorkerDriver: typeof WorkerDriver;
-  readonly Orders: typeof Orders;
   /** What scribes live on, where it is not the disk of disk.ts. */
   readonly newDisk?: (image: Image, tree: LogTree, scribeId: string, storageUuid: string) => ScribeDisk;
 }
 
-export const realCores: Cores = { ScribeCore, WorkerCore, ScribeDriver, WorkerDriver, Orders };
+export const realCores: Cores = { ScribeCore, WorkerCore, ScribeDriver, WorkerDriver };

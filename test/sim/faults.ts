@@ -20,8 +20,6 @@ function stageOf(world: World): (typeof STAGES)[number] {
   return leader.core.commit < leader.core.tail.index ? 'writing' : 'settled';
 }
 
-const AT_A_SWAP = ['crash-leader', 'crash-worker', 'crash-scribe', 'crash-all-workers', 'crash-everything'] as const;
-
 export class Faults {
   readonly #world: World;
   /** When faults happen. */
@@ -158,9 +156,6 @@ export class Faults {
       case 'crash-in-change':
         this.#whenChanging(() => this.#crashIn('leader'));
         break;
-      case 'crash-in-swap':
-        this.#whenSwapping(() => this.#inject(random.pick(AT_A_SWAP)));
-        break;
       case 'twin-worker':
         this.#duplicate(random.pick(world.workers));
         break;
@@ -245,15 +240,6 @@ export class Faults {
     const changing = configuration?.outgoing !== undefined || configuration?.target !== undefined;
     if (changing) this.#world.schedule.after(this.#random.skewed(0, 20), () => this.#over || run());
     else if (polls > 0) this.#world.schedule.after(1, () => this.#whenChanging(run, polls - 1));
-  }
-
-  /** From when the order is in the log of a leader until the last worker has obeyed it. */
-  #whenSwapping(run: () => void, polls = 200): void {
-    if (this.#over) return;
-    const at = this.#world.tree.newestSwap?.firstIndex ?? 0;
-    const isUnderWay = this.#world.liveWorkers.some(({ appliedIndex }) => appliedIndex < at);
-    if (isUnderWay) this.#world.schedule.after(this.#random.skewed(0, 20), () => this.#over || run());
-    else if (polls > 0) this.#world.schedule.after(1, () => this.#whenSwapping(run, polls - 1));
   }
 
   #crashWorker(site: WorkerSite): void {

@@ -40,8 +40,6 @@ export class LogTree {
   readonly #ends = new Map<number, LogNode>();
   /** By first index and term. */
   readonly #starts = new Map<number, LogNode>();
-  /** The newest order to swap the state machine. */
-  newestSwap: LogNode | null = null;
 
   /** A leader appended this batch after `previous`. */
   grow(batch: Batch, previous: LogNode | null, commands: readonly number[]): LogNode {
@@ -50,7 +48,6 @@ export class LogTree {
     const fields = { batch, term, firstIndex, lastIndex, previous, commands };
     const node: LogNode & { configured: LogNode | null } = { ...fields, configured: previous?.configured ?? null };
     if (batch.configuration !== undefined) node.configured = node;
-    if (batch.swap !== undefined) this.newestSwap = node;
     const under = idOf(previous);
     demand(
       firstIndex === under.index + 1,

@@ -36,7 +36,7 @@ const TELLING = ['reconnect', 'strand-leader', 'strand-in-election', 'crash-in-e
 /** Together they make logs part again and again: leaders of a minority, short-lived ones, one after the other. */
 const FEUD = ['strand-leader', 'strand-in-election', 'crash-in-election', 'crash-leader'] as const;
 
-export type FaultKind = (typeof FAULT_KINDS)[number] | 'crash-in-change' | 'crash-in-swap';
+export type FaultKind = (typeof FAULT_KINDS)[number] | 'crash-in-change';
 
 export interface Span {
   readonly fromMillis: number;
@@ -104,12 +104,6 @@ export function changingMembers(plan: Plan, random: Random): Plan {
     clients: Math.min(plan.clients, 3),
   };
 }
-
-/** The same seed with crashes while workers swap their state machines. */
-export const changingCode = (plan: Plan, random: Random): Plan => ({
-  ...plan,
-  faults: new Map([...plan.faults, ['crash-in-swap', 500 * (0.5 + random.next())]]),
-});
 
 /** The same seed as a history of leaders that hand over; half of them without any other fault. */
 export const changingLeaders = (plan: Plan): Plan => ({

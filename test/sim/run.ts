@@ -11,7 +11,6 @@ import { idOf } from './log-tree.ts';
 import { LATE_LINK_DOWN_MILLIS } from './network.ts';
 import { Operator } from './operator.ts';
 import {
-  changingCode,
   changingLeaders,
   changingMembers,
   longRun,
@@ -24,7 +23,6 @@ import { Rot } from './rot.ts';
 import { Halt } from './scenarios/halt.ts';
 import { Repeats } from './scenarios/repeats.ts';
 import { Snapshots } from './snapshots.ts';
-import { Swaps } from './swaps.ts';
 import { Trace } from './trace.ts';
 import { Transfers } from './transfers.ts';
 import { demand, Violation } from './violation.ts';
@@ -65,7 +63,6 @@ const ADAPT: Record<RunKind, (plan: Plan, random: Random) => Plan> = {
   halt: (plan) => plan,
   repeats: (plan) => ({ ...plan, clients: Math.min(plan.clients, 2) }),
   snapshots: (plan) => plan,
-  swaps: changingCode,
 };
 
 /** How often it is looked whether a phase is over. */
@@ -114,9 +111,7 @@ class Run {
     this.#faults = faults;
     this.#repeats = this.#kind === 'repeats' ? new Repeats(world) : null;
     if (this.#takesSnapshots) new Snapshots(world);
-    const swaps = this.#swapsCode ? new Swaps(world) : null;
     this.#for(world.plan.faultMillis, () => false);
-    swaps?.end();
     faults.end();
     rot?.end();
     operator?.stop();
@@ -124,7 +119,6 @@ class Run {
     this.#repeats?.stop(); // on slow disks, calls that are sent again keep a leader too busy for others
     this.#for(LATE_LINK_DOWN_MILLIS, () => false); // links that broke before are still being noticed
     if (this.#kind === 'halt') this.#halt();
-    if (swaps !== null) this.#settleCode(swaps);
     this.#heal(clients);
     this.#scan();
     world.operations.judge(world.rules.ghost.nodes);
@@ -134,12 +128,6 @@ class Run {
   get #takesSnapshots(): boolean {
     const isFourth = this.#kind !== 'faults' && this.#kind !== 'halt' && this.world.plan.seed % 4 === 1;
     return this.#kind === 'snapshots' || isFourth;
-  }
-
-  /** Where members or leaders change, or calls come again, the state machine is swapped in every fifth seed. */
-  get #swapsCode(): boolean {
-    const isFifth = !['faults', 'halt', 'long'].includes(this.#kind) && this.world.plan.seed % 5 === 1;
-    return this.#kind === 'swaps' || isFifth;
   }
 
   /** Where members or leaders change, the disks of every third seed rot as well. */
@@ -165,16 +153,6 @@ class Run {
     const { nodes, tip } = world.rules.ghost;
     const isApplied = (): boolean => world.liveWorkers.some(({ appliedIndex }) => appliedIndex >= tip.lastIndex);
     this.#for(10 * timeout + nodes.length * world.plan.applyMillis, isApplied);
-  }
-
-  /** Once all modules are everywhere, all workers go on within fifty election timeouts. */
-  #settleCode(swaps: Swaps): void {
-    const timeout = this.world.plan.worker.electionTimeoutMaxMillis;
-    demand(
-      this.#for(50 * timeout, () => swaps.isAtRest),
-      'stopped-with-code',
-      () => this.#lag(),
-    );
   }
 
   /** Liveness: a leader within ten election timeouts, a write within five more, one leader change at most, all equal in fifty. */
@@ -220,8 +198,7 @@ class Run {
     if (site === undefined) return;
     world.startWorker(site);
     const timeout = world.plan.worker.electionTimeoutMaxMillis;
-    const starts = 1 + world.logged.skips; // the state machine dies over each skipped entry until the worker has read the order
-    const rebuilt = this.#for(20 * timeout * starts, () => (site.process?.appliedIndex ?? 0) > index);
+    const rebuilt = this.#for(20 * timeout, () => (site.process?.appliedIndex ?? 0) > index);
     demand(rebuilt, 'not-rebuilt', () => `applied ${site.process?.appliedIndex} of ${index}`);
     demand(site.process?.state === state, 'state-differs', () => `${operations} operations`);
   }
@@ -271,8 +248,7 @@ class Run {
 /**
  * `faults`: as the plan of the seed has it. `members`: the members change all the time. `transfers`: leadership does. `runs`:
  * half an hour and more of rare faults. `rot`: as `faults`, on disks that rot. `halt`: every
- * copy of an entry is lost, and one comes back. `repeats`: as `faults`, with calls that are sent again. `swaps`: as `faults`, with
- * new code for the state machine.
+ * copy of an entry is lost, and one comes back. `repeats`: as `faults`, with calls that are sent again.
  */
 export const RUN_KINDS = [
   'faults',
@@ -284,7 +260,6 @@ export const RUN_KINDS = [
   'halt',
   'repeats',
   'snapshots',
-  'swaps',
 ] as const;
 export type RunKind = (typeof RUN_KINDS)[number];
 

@@ -54,7 +54,7 @@ export class Transfers {
       demand(answer !== undefined, 'transfer-not-ended', () => `${leader.site}, ${timeout} ms on`);
       this.#world.reach(`transfer ${answer.outcome}`);
       if (answer.outcome !== 'kept' || leader.core.role !== 'leader' || leader.core.term !== term) return;
-      const busy = this.#asked > request || leader.stuckAt !== null; // asked again, or it offers leadership by itself
+      const busy = this.#asked > request; // asked again
       demand(
         busy || leader.core.canPropose || this.#world.plan.worker.maxUnappliedBytes < 1 << 20,
         'transfer-not-aborted',

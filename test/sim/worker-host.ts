@@ -3,7 +3,6 @@
  * through the driver as commands and queries. Everything in the process dies with it.
  */
 
-import { isScriptoriumError, ScriptoriumError } from '../../src/base/errors.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
 import type { Alarm, ChangeAnswer, TransferAnswer, WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
@@ -11,8 +10,6 @@ import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Batch, LoggedConfiguration } from '../../src/core/types.ts';
 import type { WorkerCore } from '../../src/core/worker/core.ts';
-import { CrashHistory } from '../../src/node/machine/crash-history.ts';
-import type { Orders } from '../../src/node/worker/apply/orders.ts';
 import { PoisonEntries } from '../../src/node/worker/apply/poison-entries.ts';
 import type { WorkerDriver } from '../../src/node/worker/driver.ts';
 import { WorkerMetrics } from '../../src/node/worker/health/metrics.ts';
@@ -26,12 +23,10 @@ import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
 import { HaltChecks } from './halt-checks.ts';
 import { Host, type HostEvent } from './host.ts';
-import { configurationsSince, covering, describeId, FILLER, idOf } from './log-tree.ts';
-import { codeOf } from './logged-code.ts';
-import { type Home, SimulatedThread } from './machine-thread.ts';
+import { configurationsSince, covering, describeId, FILLER } from './log-tree.ts';
+import { decodeNumber, demandAnswer, encodeNumber, SimulatedThread } from './machine-thread.ts';
 import type { Operation } from './operations.ts';
 import type { Snapshot } from './snapshots.ts';
-import { decodeNumber, encodeNumber, FIRST_VERSION } from './versions.ts';
 import { demand, Violation } from './violation.ts';
 import { WallClock } from './wall-clock.ts';
 import { WorkerChecks } from './worker-checks.ts';
@@ -48,27 +43,14 @@ const PROPOSAL_LIMITS = {
 /** How long a call may wait for an election; half of the calls do not. */
 const TIMEOUT_MILLIS = 1000;
 
-/** What a process remembers when it builds its state machine anew. */
-export class ProcessMemory {
-  /** The version that its command line names. */
-  readonly named: number;
-  readonly crashes = new CrashHistory();
-  readonly poison = new PoisonEntries();
-
-  constructor(named: number) {
-    this.named = named;
-  }
-}
-
 export interface WorkerStart {
-  readonly home: Home;
+  readonly workerId: string;
   readonly incarnation: string;
   readonly contact: LoggedConfiguration;
   /** What the state machine is restored from. */
   readonly snapshot: Snapshot | null;
-  readonly memory: ProcessMemory;
-  /** Called when this incarnation has ended by itself. `dropped`: the log that it needs was dropped up to this index, or 0. */
-  ended(cause: ScriptoriumError, dropped: number): void;
+  /** Called when this incarnation has ended, because the log that it needs was dropped up to this index. */
+  outdated(index: number): void;
 }
 
 export class WorkerHost extends Host {
@@ -79,21 +61,14 @@ export class WorkerHost extends Host {
   /** How the transfers it was asked for ended. */
   readonly transfers: TransferAnswer[] = [];
   readonly #driver: WorkerDriver;
-  readonly #orders: Orders;
   readonly #checks: WorkerChecks;
   readonly #elections: ElectionChecks;
   readonly #halts: HaltChecks;
   /** Operations that the driver has taken and not settled. */
   readonly #open = new Set<Operation>();
   readonly #changes = new Map<number, (answer: ChangeAnswer) => void>();
-  readonly #poison: PoisonEntries;
-  /** The version that the command line named when the process started. */
-  readonly named: number;
-  readonly #ended: WorkerStart['ended'];
 
-  /** Throws CODE_MISSING if the snapshot was made by a module that is not there. */
-  constructor(world: World, { home, incarnation, contact, snapshot, memory, ended }: WorkerStart) {
-    const { workerId } = home;
+  constructor(world: World, { workerId, incarnation, contact, snapshot, outdated }: WorkerStart) {
     const identity = { workerId, incarnation, address: `${workerId}:1` };
     super(world, `worker:${incarnation}`, { role: 'worker', identity }, workerId);
     this.incarnation = incarnation;
@@ -102,16 +77,8 @@ export class WorkerHost extends Host {
       ...this.clock,
       wallMillis: () => wall.read(this.now(), () => this.world.reach('wall clock jumps')),
     };
-    this.#ended = ended;
-    this.#poison = memory.poison;
-    const { named, crashes } = memory;
-    this.named = named;
-    const later = (run: () => void): void => this.#whenApplied(run);
-    this.thread = new SimulatedThread({ home, named, crashes, logged: world.logged, later });
-    if (snapshot !== null) {
-      this.thread.restore(snapshot.state);
-      this.#poison.passed(snapshot.id.index);
-    }
+    this.thread = new SimulatedThread(workerId, (run) => this.#whenApplied(run));
+    if (snapshot !== null) this.thread.restore(snapshot.state);
     this.#driver = this.guarded(
       () =>
         new world.cores.WorkerDriver({
@@ -121,7 +88,7 @@ export class WorkerHost extends Host {
           timing: world.plan.worker,
           proposals: PROPOSAL_LIMITS,
           host: this.thread,
-          poison: this.#poison,
+          poison: new PoisonEntries(),
           metrics: new WorkerMetrics(clock),
           clock,
           random: () => this.random.next(),
@@ -129,11 +96,9 @@ export class WorkerHost extends Host {
           log: silentLogger,
           send: (to, message) => this.#say(to, message),
           failed: (error) => {
-            if (error instanceof Violation) throw error;
-            if (!isScriptoriumError(error)) throw new Violation('driver-gave-up', `${this.site}: ${error}`);
-            this.#ended(error, 0);
+            throw new Violation('driver-gave-up', `${this.site}: ${error}`);
           },
-          outdated: (index) => this.#ended(new ScriptoriumError('RANGE_GONE', `the log up to ${index}`), index),
+          outdated,
         }),
     );
     new Members(this.#driver, {
@@ -144,13 +109,6 @@ export class WorkerHost extends Host {
       want: () => {
         this.mayMiss = true;
       },
-    });
-    this.#orders = new world.cores.Orders(this.#driver, {
-      clock,
-      log: silentLogger,
-      poison: this.#poison,
-      timing: world.plan.worker,
-      restart: () => this.#ended(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
     });
     this.#elections = new ElectionChecks(world, workerId, this.core, contact);
     this.#halts = new HaltChecks(world, workerId, this.core);
@@ -171,31 +129,6 @@ export class WorkerHost extends Host {
 
   get state(): number {
     return this.thread.state;
-  }
-
-  /** Whether it has stopped for want of a module, which is no reason to skip an entry. */
-  get missesCode(): boolean {
-    return this.stuckAt !== null && this.#poison.whyNotSkip(this.stuckAt) !== null;
-  }
-
-  /** The entry before which the state machine has stopped; null if it goes on. */
-  get stuckAt(): number | null {
-    return this.#poison.stuckAt;
-  }
-
-  /**
-   * Starts again if it has stopped before an entry that a snapshot covers: another worker has come past it. The shipped worker looks
-   * for one every ten seconds.
-   */
-  pollsBeyond(): boolean {
-    const at = this.stuckAt ?? Number.POSITIVE_INFINITY;
-    const isCovered = this.world.scribes.some(
-      ({ process, disk }) => process !== null && idOf(disk.image.base).index >= at,
-    );
-    if (!isCovered) return false;
-    this.#driver.stop();
-    this.#ended(new ScriptoriumError('RANGE_GONE', `a snapshot covers entry ${at}`), at);
-    return true;
   }
 
   override crash(late: boolean): void {
@@ -255,12 +188,7 @@ export class WorkerHost extends Host {
         if (this.#open.delete(operation)) tell();
       };
       this.#driver.read(encodeNumber(operation.number), TIMEOUT_MILLIS, {
-        resolve: (answer) =>
-          settled(() => {
-            const applied = decodeNumber(answer);
-            this.world.logged.judgeRead(applied, answer);
-            this.world.operations.executedAt(operation, applied);
-          }),
+        resolve: (answer) => settled(() => this.world.operations.executedAt(operation, decodeNumber(answer))),
         reject: () => settled(() => this.world.operations.refuse(operation)),
       });
       this.settle();
@@ -278,28 +206,9 @@ export class WorkerHost extends Host {
       return;
     }
     for (const [at, result] of decodeResults(settlement.results, commands.length).entries())
-      this.world.logged.judge(settlement.firstIndex + at, commands[at] as Uint8Array, result);
-    if (this.world.logged.versionAt(settlement.firstIndex) > FIRST_VERSION) this.world.reach('new code answers');
+      demandAnswer(settlement.firstIndex + at, commands[at] as Uint8Array, result);
     this.#durableOnQuorum(settlement.firstIndex);
     this.world.operations.executedAt(operation, settlement.firstIndex);
-  }
-
-  /** An operator's order that all workers swap their state machine. */
-  swap(version: number): void {
-    this.whenRunning(() => {
-      this.world.trace(() => `${this.site} is asked for version ${version}`);
-      this.#orders.swap({ from: this.thread.code, to: codeOf(version) }).catch(() => {});
-      this.settle();
-    });
-  }
-
-  /** An operator's order that no worker apply this entry. */
-  skip(index: number): void {
-    this.whenRunning(() => {
-      this.world.trace(() => `${this.site} is asked to have ${index} skipped`);
-      this.#orders.skip(index).catch(() => {});
-      this.settle();
-    });
   }
 
   /** An operator's wish that another worker lead. */

@@ -3,10 +3,8 @@
  * to be committed, and what clients were told. Phases and faults act on it from outside.
  */
 
-import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration } from '../../src/core/types.ts';
-import { decideRestart } from '../../src/node/worker/restart-policy.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
 import { includes } from './agreement.ts';
@@ -14,8 +12,6 @@ import type { Cores } from './cores.ts';
 import { Disk, Image, type ScribeDisk } from './disk.ts';
 import { Ghost } from './ghost.ts';
 import { idOf, LogTree } from './log-tree.ts';
-import { LoggedCode } from './logged-code.ts';
-import type { Home } from './machine-thread.ts';
 import { Network } from './network.ts';
 import { Operations } from './operations.ts';
 import { makePlan, type Plan, type Span } from './plan.ts';
@@ -23,22 +19,17 @@ import { Rules } from './rules.ts';
 import { Schedule } from './schedule.ts';
 import { ScribeHost, type ScribeSite } from './scribe-host.ts';
 import { describeMessage, type Trace } from './trace.ts';
-import { FIRST_VERSION } from './versions.ts';
-import { ProcessMemory, WorkerHost, type WorkerStart } from './worker-host.ts';
+import { WorkerHost } from './worker-host.ts';
 
 /** How long a worker takes to start again. */
 const RESTART_MILLIS = 5;
-const WATCHED_MILLIS = 100;
 
 /** Where a worker is meant to run. */
-export interface WorkerSite extends Home {
+export interface WorkerSite {
+  readonly workerId: string;
   process: WorkerHost | null;
   /** An older process under the same id that somebody took for dead. */
   duplicate: WorkerHost | null;
-  readonly versions: Set<number>;
-  isOutOfMemory: boolean;
-  /** The version that the command line names from the next start on. */
-  named: number;
 }
 
 export class World {
@@ -49,7 +40,6 @@ export class World {
   readonly network: Network;
   readonly tree = new LogTree();
   readonly rules: Rules;
-  readonly logged: LoggedCode;
   readonly operations = new Operations();
   /** All there ever were. */
   readonly scribes: ScribeSite[];
@@ -83,7 +73,6 @@ export class World {
       [],
     );
     this.rules = new Rules(new Ghost(first));
-    this.logged = new LoggedCode(this.rules.ghost);
     this.scribes = members.map(({ scribeId, storageUuid }) => {
       const image = new Image({ term: 1, votedFor: null }, [first], { index: 0, term: 0 });
       return {
@@ -99,9 +88,6 @@ export class World {
       workerId: `w${at}`,
       process: null,
       duplicate: null,
-      versions: new Set([FIRST_VERSION]),
-      isOutOfMemory: false,
-      named: FIRST_VERSION,
     }));
   }
 
@@ -136,61 +122,36 @@ export class World {
     return { id: { index: 0, term: 0 }, configuration };
   }
 
-  startWorker(site: WorkerSite): void {
-    this.#startWorker(site, 0, new ProcessMemory(site.named));
-  }
-
-  /** `needed`: the index that the snapshot must cover from which it starts. `memory`: of its process. */
-  #startWorker(site: WorkerSite, needed: number, memory: ProcessMemory): void {
+  /** `needed`: the index that the snapshot must cover from which it starts. */
+  startWorker(site: WorkerSite, needed = 0): void {
     if (site.process !== null) return;
     const contact = this.#contact();
     const first = this.#firstReached(contact, needed);
     const snapshot = first === null || first.disk.image.base === null ? null : first.disk.image.snapshot;
     if (snapshot !== null) this.reach('worker starts from a snapshot');
-    const ended = (cause: ScriptoriumError, dropped: number): void => {
-      this.reach(dropped > 0 ? 'worker needs a newer snapshot' : 'state machine is built anew');
-      const next = decideRestart(cause, dropped, memory.crashes, memory.poison);
-      this.trace(() => `${site.workerId} ends: ${cause.message}; ${JSON.stringify(next)}`);
+    const outdated = (dropped: number): void => {
+      this.reach('worker needs a newer snapshot');
+      this.trace(() => `${site.workerId} ends: the log is dropped up to ${dropped}`);
       this.schedule.after(RESTART_MILLIS, () => {
         if (site.duplicate === host) this.#endDuplicate(site);
         if (site.process !== host) return;
         this.stopWorker(site, false);
-        if ('needs' in next) this.#startWorker(site, next.needs, memory);
-        else this.#startLater(site);
+        this.startWorker(site, dropped);
       });
     };
-    const host = this.#begin({
-      home: site,
+    const host = new WorkerHost(this, {
+      workerId: site.workerId,
       incarnation: this.random.hex128(),
       contact: snapshot === null ? contact : (first?.process?.core.peers ?? contact),
       snapshot,
-      memory,
-      ended,
+      outdated,
     });
     site.process = host;
-    if (host === null) this.#startLater(site);
   }
 
   #endDuplicate(site: WorkerSite): void {
     site.duplicate?.crash(false);
     site.duplicate = null;
-  }
-
-  /** Whatever watches over the processes of a host starts one again that has ended by itself. */
-  #startLater(site: WorkerSite): void {
-    this.schedule.after(WATCHED_MILLIS * this.plan.slowness, () => this.startWorker(site));
-  }
-
-  /** Null where the process ends at once, since the snapshot was made by a module that is not there. */
-  #begin(start: WorkerStart): WorkerHost | null {
-    try {
-      return new WorkerHost(this, start);
-    } catch (error) {
-      if (!isScriptoriumError(error)) throw error;
-      this.trace(() => `${start.home.workerId} does not start: ${error.message}`);
-      this.reach('worker does not start without the code');
-      return null;
-    }
   }
 
   /** The scribe that a new worker reaches first. It has the whole log, or the snapshot with which its log starts. */

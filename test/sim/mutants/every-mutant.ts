@@ -11,7 +11,6 @@ import { MUTANTS } from './mutants.ts';
 import { ROT_MUTANTS } from './rot-mutants.ts';
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts';
 import { SPACE_MUTANTS } from './space-mutants.ts';
-import { SWAP_MUTANTS } from './swap-mutants.ts';
 
 export const EVERY_MUTANT: readonly Mutant[] = [
   ...MUTANTS,
@@ -20,7 +19,6 @@ export const EVERY_MUTANT: readonly Mutant[] = [
   ...ROT_MUTANTS,
   ...SPACE_MUTANTS,
   ...SNAPSHOT_MUTANTS,
-  ...SWAP_MUTANTS,
   ...PAUSE_MUTANTS,
   ...MOVE_MUTANTS,
   ...RESTORED_MUTANTS,

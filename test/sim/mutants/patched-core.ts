@@ -42,13 +42,7 @@ async function loadChanged(change: (folder: string) => void): Promise<{ cores: C
     writeFileSync(join(folder, 'base', 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
     change(folder);
     const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
-    const files = [
-      'core/scribe/core.js',
-      'core/worker/core.js',
-      'node/scribe/driver.js',
-      'node/worker/driver.js',
-      'node/worker/apply/orders.js',
-    ];
+    const files = ['core/scribe/core.js', 'core/worker/core.js', 'node/scribe/driver.js', 'node/worker/driver.js'];
     const loaded = await Promise.all(files.map(load));
     return { cores: Object.assign({}, ...loaded) as Cores, remove };
   } catch (error) {

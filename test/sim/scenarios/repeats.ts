@@ -9,7 +9,7 @@ import type { Random } from '../../../src/tools/stress/random.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
 import { FILLER, NUMBERED } from '../log-tree.ts';
-import { encodeNumber } from '../versions.ts';
+import { demandAnswer, encodeNumber } from '../machine-thread.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
@@ -61,7 +61,7 @@ export class Repeats {
       for (const { command, index } of this.#answered) {
         const applied = thread.numbered.get(command);
         demand(
-          applied === index || (applied === undefined && this.#world.logged.isSkipped(index)),
+          applied === index,
           'answered-not-applied',
           () => `${site}: ${command} at ${index}, applied at ${applied}`,
         );
@@ -118,7 +118,7 @@ export class Repeats {
     const [result] = decodeResults(settlement.results, 1);
     demand(result?.isExpired !== true, 'session-forgotten', () => `call ${call.command}`);
     const index = result?.repeatedFrom ?? settlement.firstIndex;
-    if (result !== undefined && call.command !== FILLER) this.#world.logged.judge(index, encodeNumber(index), result);
+    if (result !== undefined && call.command !== FILLER) demandAnswer(index, encodeNumber(index), result);
     const answer = { index, results: Buffer.from(result?.bytes ?? []).toString('hex') };
     const { first } = call;
     const isSame = first === null || (first.index === index && first.results === answer.results);
