@@ -14,8 +14,8 @@ import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { MachineHost } from '../machine/host.ts';
+import { AdminCommands } from './apply/admin-commands.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
-import { Orders } from './apply/orders.ts';
 import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { changeMembers } from './change-members.ts';
@@ -286,7 +286,7 @@ export class WorkerIncarnation {
       routes: this.#links,
       want: (addresses) => this.#links.want(addresses),
     });
-    const orders = new Orders(this.#driver, {
+    const adminCommands = new AdminCommands(this.#driver, {
       ...common,
       restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
     });
@@ -296,7 +296,7 @@ export class WorkerIncarnation {
       options: this.#options,
       driver: this.#driver,
       members: this.#members,
-      orders,
+      adminCommands,
       host: this.host,
       incarnation: this.identity.incarnation,
       thread: this.thread,

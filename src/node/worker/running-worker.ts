@@ -5,8 +5,8 @@ import type { MembershipChange } from '../../core/membership.ts';
 import type { Incarnation, Index } from '../../core/types.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
 import type { MachineHost } from '../machine/host.ts';
+import type { AdminCommands } from './apply/admin-commands.ts';
 import type { EngineHost, StateHost } from './apply/engine.ts';
-import type { Orders } from './apply/orders.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
@@ -16,7 +16,7 @@ export interface RunningWorker {
   readonly incarnation: Incarnation;
   readonly driver: WorkerDriver;
   readonly members: Members;
-  readonly orders: Orders;
+  readonly adminCommands: AdminCommands;
   /** What holds the state: it is either `thread` or `engine`, and the other one is null. */
   readonly host: StateHost;
   readonly thread: MachineHost | null;

@@ -41,7 +41,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'poison',
     caughtBy: 'stopped-after-skip',
     seed: 1,
-    patches: [{ file: 'node/worker/apply/orders.js', find: 'poison.stuckAt === index ||', replace: '' }],
+    patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'poison.stuckAt === index ||', replace: '' }],
   },
   {
     name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',

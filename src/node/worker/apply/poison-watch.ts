@@ -30,7 +30,7 @@ export class PoisonWatch {
 
   /** Refuses if workers could start from a snapshot with the entry: their state would differ from that of others. */
   async skip(index: Index): Promise<void> {
-    const { members, orders, options } = this.#worker;
+    const { members, adminCommands, options } = this.#worker;
     const addresses = members.memberAddresses;
     // Every scribe is asked anew and waited for: an earlier answer proves nothing.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
@@ -43,7 +43,7 @@ export class PoisonWatch {
       const message = `the scribes at ${silent.join(', ')} do not answer, and may hold a snapshot that covers entry ${index}; start or remove them first`;
       throw new ScriptoriumError('CHANGE_REFUSED', message);
     }
-    await orders.skip(index);
+    await adminCommands.skip(index);
   }
 
   async #poll(): Promise<void> {

@@ -165,14 +165,14 @@ export class Deploys {
 
   /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
   async #replay(to: MachineCode): Promise<void> {
-    const { driver, orders, host } = this.#worker;
+    const { driver, adminCommands, host } = this.#worker;
     if (!this.#isInCharge) throw driver.notLeader();
     const from = { file: host.code.file, hash: host.code.hash };
     await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
       await this.#store(to);
       try {
         await this.#holdWrites(compare);
-        await orders.swap({ from, to, replays: true });
+        await adminCommands.swap({ from, to, replays: true });
       } finally {
         this.#releaseWrites();
       }
@@ -195,12 +195,12 @@ export class Deploys {
   }
 
   async #nameMachine(): Promise<void> {
-    const { host, thread, orders } = this.#worker;
+    const { host, thread, adminCommands } = this.#worker;
     if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
     this.#isNaming = true;
     await this.#attempt(async () => {
       await this.#store(host.code);
-      await orders.swap(namingCommand(host.machineName, thread?.code));
+      await adminCommands.swap(namingCommand(host.machineName, thread?.code));
     });
     this.#isNaming = false;
   }
@@ -216,13 +216,13 @@ export class Deploys {
   }
 
   async #order(to: MachineCode): Promise<void> {
-    const { host, orders } = this.#worker;
+    const { host, adminCommands } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
     try {
       // A migration may throw on what was written since the trial, and the order would then be a poison entry.
       if (!isSameCode(from, to) && (await trialQueryOf(this.#thread, to)) !== undefined)
         await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
-      await orders.swap({ from, to });
+      await adminCommands.swap({ from, to });
     } finally {
       this.#releaseWrites();
     }

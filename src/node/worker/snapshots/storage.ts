@@ -19,11 +19,11 @@ export class SnapshotStorage {
     worker: RunningWorker,
     prove: (storage: SnapshotStorage) => Promise<Snapshot>,
   ): Promise<Snapshot> {
-    const { options, orders, signal } = worker;
+    const { options, adminCommands, signal } = worker;
     const storage = new SnapshotStorage(worker);
     try {
       const snapshot = await prove(storage);
-      if (orders.isStateOutdated)
+      if (adminCommands.isStateOutdated)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
       await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);

@@ -1,5 +1,5 @@
 /**
- * Orders are log entries that all workers obey: to replace the state machine (M07), or to skip an entry that ends it (R33).
+ * Admin commands are log entries that all workers obey: to replace the state machine (M07), or to skip an entry that ends it (R33).
  * This file gives them as leader, and keeps a worker useful that has stopped before such a poison entry.
  */
 import type { Clock } from '../../../base/clock.ts';
@@ -17,7 +17,7 @@ const ANSWER_MILLIS = 100;
 /** A leader that has stopped before a poison entry asks another worker to lead every so many election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
-interface OrdersOptions {
+interface AdminCommandsOptions {
   readonly poison: PoisonEntries;
   readonly timing: WorkerOptions;
   readonly clock: Clock;
@@ -26,16 +26,16 @@ interface OrdersOptions {
   restart(): void;
 }
 
-export class Orders implements DriverObserver {
+export class AdminCommands implements DriverObserver {
   /** True if the state has met an entry that is skipped now, so that it is about to be rebuilt. */
   isStateOutdated = false;
   readonly #driver: WorkerDriver;
-  readonly #options: OrdersOptions;
+  readonly #options: AdminCommandsOptions;
   /** Who waits for an order of this leader to take effect, by its place in the log. */
   readonly #callers = new Map<Index, { resolve(): void; reject(error: ScriptoriumError): void }>();
   #cancelOffer: (() => void) | null = null;
 
-  constructor(driver: WorkerDriver, options: OrdersOptions) {
+  constructor(driver: WorkerDriver, options: AdminCommandsOptions) {
     this.#driver = driver;
     this.#options = options;
     driver.observe(this);
