@@ -89,5 +89,5 @@ export {
 } from './ops/operator/files/cluster-file.ts';
 export { type StartWorkerOptions, startWorker, WorkerNode } from './start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
-export type { Settings } from './wire/batch/settings.ts';
+export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

@@ -1,13 +1,252 @@
-/** Interface to encode and decode one kind of message. The *-codec.ts files implement the interface. */
-import type { Message } from '../core/messages.ts';
-import type { Batch } from '../core/types.ts';
-import type { ByteReader } from './byte-reader.ts';
-import type { ByteWriter } from './byte-writer.ts';
+/**
+ * Binary formats by declaration: the fields of a message and their bounds are named once, and its writer, reader and type follow
+ * from that. Integers are little-endian. A reader throws BAD_FRAME, and never allocates by a length whose bytes have not arrived.
+ * Each field costs an indirect call, so what is sent for every command is written by hand.
+ */
+import { ByteReader, badFrame } from './byte-reader.ts';
+import { ByteWriter } from './byte-writer.ts';
 
-export interface MessageCodec<M extends Message> {
-  readonly type: number;
-  /** Writes the fields of a message. The caller then appends the batches of log entries, if there are any. */
-  write(head: ByteWriter, message: M): void;
-  /** Decodes a message. `batches`: its log entries, already decoded. Throws BAD_FRAME for impossible values (N20). */
-  read(head: ByteReader, batches: readonly Batch[]): M;
+/**
+ * How values of one type are written and read.
+ * @example
+ * const ORDER = codec.struct({ id: codec.u64, items: codec.list(codec.u8, codec.prose(80), 20) });
+ * type Order = codec.ValueOf<typeof ORDER>;
+ * const order: Order = ORDER.decode(ORDER.encode({ id: 7, items: ['ink'] }));
+ */
+export interface Codec<Value> {
+  /** Throws a RangeError if a number does not fit its field. Patterns and bounds are checked only by the reader. */
+  write(writer: ByteWriter, value: Value): void;
+  /** Throws BAD_FRAME for malformed bytes. Byte strings in the value are views of the input. */
+  read(reader: ByteReader): Value;
+  /** Writes one value. `capacityBytes`, by default 256, is the size of the first buffer, which grows as needed. */
+  encode(value: Value, capacityBytes?: number): Uint8Array;
+  /** Throws BAD_FRAME unless the bytes are exactly one value. */
+  decode(bytes: Uint8Array): Value;
+  /** The same format, whose reader throws BAD_FRAME with the text `what` for a value that `isWrong`. */
+  refuse(what: string, isWrong: (value: Value) => boolean): Codec<Value>;
+  /** The same bytes for another type. `afterRead` may throw BAD_FRAME. */
+  convert<Other>(afterRead: (value: Value) => Other, beforeWrite: (other: Other) => Value): Codec<Other>;
+}
+
+/** The type of a codec's values. */
+export type ValueOf<Of> = Of extends { read(reader: ByteReader): infer Value } ? Value : never;
+
+/** Codecs by the name of their field, or by their kind. */
+export type Table = Readonly<Record<string, Pick<Codec<unknown>, 'read' | 'write'>>>;
+
+/** An object with these fields. One that may be undefined is optional. */
+export type StructOf<Fields> = {
+  readonly [Name in keyof Fields as undefined extends ValueOf<Fields[Name]> ? never : Name]: ValueOf<Fields[Name]>;
+} & {
+  readonly [Name in keyof Fields as undefined extends ValueOf<Fields[Name]> ? Name : never]?: Exclude<
+    ValueOf<Fields[Name]>,
+    undefined
+  >;
+};
+
+/** A value of any of these codecs, with its key as `kind`. */
+export type UnionOf<Kinds> = { [Kind in keyof Kinds]: { readonly kind: Kind } & ValueOf<Kinds[Kind]> }[keyof Kinds];
+
+/** A format that is read and written by hand. */
+export function custom<Value>(
+  read: (reader: ByteReader) => Value,
+  write: (writer: ByteWriter, value: Value) => void,
+): Codec<Value> {
+  return {
+    read,
+    write,
+    encode(value, capacityBytes = 256) {
+      const writer = new ByteWriter(capacityBytes);
+      write(writer, value);
+      return writer.written();
+    },
+    decode(bytes) {
+      const reader = new ByteReader(bytes);
+      const value = read(reader);
+      reader.end();
+      return value;
+    },
+    refuse: (what, isWrong) =>
+      custom((reader) => {
+        const value = read(reader);
+        if (isWrong(value)) throw badFrame(what);
+        return value;
+      }, write),
+    convert: (afterRead, beforeWrite) =>
+      custom(
+        (reader) => afterRead(read(reader)),
+        (writer, other) => write(writer, beforeWrite(other)),
+      ),
+  };
+}
+
+const unsigned = (width: 'u8' | 'u16' | 'u32' | 'u64'): Codec<number> =>
+  custom(
+    (reader) => reader[width](),
+    (writer, value) => writer[width](value),
+  );
+
+export const u8 = unsigned('u8');
+export const u16 = unsigned('u16');
+export const u32 = unsigned('u32');
+/** At most 2^53 - 1. */
+export const u64 = unsigned('u64');
+
+/** One byte, 0 or 1. */
+export const flag = custom(
+  (reader) => reader.flag(),
+  (writer, value) => writer.u8(value ? 1 : 0),
+);
+
+/** All bytes that are left. */
+export const rest = custom(
+  (reader) => reader.rest(),
+  (writer, value) => writer.raw(value),
+);
+
+/** A `u8` length and text that matches `pattern`, which must allow only ASCII. */
+export const ascii = (pattern: RegExp): Codec<string> =>
+  custom(
+    (reader) => reader.ascii(pattern),
+    (writer, value) => writer.ascii(value),
+  );
+
+/** A `u16` length and UTF-8, for people: the writer cuts it at `maxBytes`, and the reader turns control characters into spaces. */
+export const prose = (maxBytes: number): Codec<string> =>
+  custom(
+    (reader) => reader.prose(maxBytes),
+    (writer, value) => writer.prose(value, maxBytes),
+  );
+
+/** A length, and so many bytes. */
+export const bytes = (length: Codec<number>, maxBytes = Infinity): Codec<Uint8Array> =>
+  custom(
+    (reader) => reader.raw(within(length.read(reader), maxBytes)),
+    (writer, value) => {
+      length.write(writer, value.length);
+      writer.raw(value);
+    },
+  );
+
+/** One byte: the position in `values`. Add new values only at the end. */
+export const choice = <const Value extends string>(values: readonly Value[]): Codec<Value> =>
+  u8
+    .refuse('an unknown choice', (position) => position >= values.length)
+    .convert(
+      (position) => values[position]!,
+      (value) => values.indexOf(value),
+    );
+
+/** A number of which 0 means that it is not given. */
+export const unlessZero = (number: Codec<number>): Codec<number | undefined> =>
+  number.convert(
+    (value) => value || undefined,
+    (value) => value ?? 0,
+  );
+
+/** A flag, and the value unless it is null. */
+export const nullable = <Value>(codec: Codec<Value>): Codec<Value | null> =>
+  custom(
+    (reader) => (reader.flag() ? codec.read(reader) : null),
+    (writer, value) => {
+      writer.u8(value === null ? 0 : 1);
+      if (value !== null) codec.write(writer, value);
+    },
+  );
+
+/** A last field, which takes no bytes if its value is `absent`. */
+export const trailing = <Value, Absent extends null | undefined>(
+  codec: Codec<Value>,
+  absent: Absent,
+): Codec<Value | Absent> =>
+  custom(
+    (reader) => (reader.isAtEnd ? absent : codec.read(reader)),
+    (writer, value) => {
+      if (value !== absent) codec.write(writer, value as Value);
+    },
+  );
+
+/** A count, and so many items, each of at least one byte. */
+export const list = <Item>(count: Codec<number>, item: Codec<Item>, maxItems = Infinity): Codec<readonly Item[]> =>
+  custom<readonly Item[]>(
+    (reader) => {
+      const items: Item[] = [];
+      for (let left = within(count.read(reader), maxItems); left > 0; left--) items.push(readItem(reader, item));
+      return items;
+    },
+    (writer, items) => {
+      count.write(writer, items.length);
+      for (const one of items) item.write(writer, one);
+    },
+  );
+
+/** Items up to the end of the bytes, each of at least one byte. */
+export const repeated = <Item>(item: Codec<Item>, maxItems = Infinity): Codec<readonly Item[]> =>
+  custom<readonly Item[]>(
+    (reader) => {
+      const items: Item[] = [];
+      while (!reader.isAtEnd) within(items.push(readItem(reader, item)), maxItems);
+      return items;
+    },
+    (writer, items) => {
+      for (const one of items) item.write(writer, one);
+    },
+  );
+
+/** The fields in the order of their declaration, with nothing between them. One that is read as undefined is left out. */
+export function struct<Fields extends Table>(fields: Fields): Codec<StructOf<Fields>> {
+  const all = Object.entries(fields).map(([name, codec]) => ({ name, codec }));
+  return custom(
+    (reader) => {
+      const values: Record<string, unknown> = {};
+      for (const { name, codec } of all) {
+        const value = codec.read(reader);
+        if (value !== undefined) values[name] = value;
+      }
+      return values as StructOf<Fields>;
+    },
+    (writer, values) => {
+      for (const { name, codec } of all) codec.write(writer, (values as Record<string, unknown>)[name]);
+    },
+  );
+}
+
+/** The `kind` of an object, and then its other fields in the format that `kinds` has for it. */
+export const union = <Kinds extends Table>(tag: Codec<string | number>, kinds: Kinds): Codec<UnionOf<Kinds>> =>
+  custom(
+    (reader) => {
+      const kind = tag.read(reader);
+      if (!Object.hasOwn(kinds, kind)) throw badFrame('an unknown kind');
+      return Object.assign({ kind }, kinds[kind]!.read(reader)) as UnionOf<Kinds>;
+    },
+    (writer, value) => {
+      tag.write(writer, value.kind as string | number);
+      kinds[value.kind]!.write(writer, value);
+    },
+  );
+
+/** One fixed byte, such as a version or the kind of a query, and the value. `other` names bytes that begin otherwise. */
+export const tagged = <Value>(tag: number, codec: Codec<Value>, other = 'a message of another kind'): Codec<Value> =>
+  custom(
+    (reader) => {
+      if (reader.u8() !== tag) throw badFrame(other);
+      return codec.read(reader);
+    },
+    (writer, value) => {
+      writer.u8(tag);
+      codec.write(writer, value);
+    },
+  );
+
+function within(length: number, max: number): number {
+  if (length > max) throw badFrame(`a length beyond its limit of ${max}`);
+  return length;
+}
+
+/** Items without bytes would let a short input fill the memory. */
+function readItem<Item>(reader: ByteReader, codec: Codec<Item>): Item {
+  const { offset } = reader;
+  const item = codec.read(reader);
+  if (reader.offset === offset) throw badFrame('an item without bytes');
+  return item;
 }

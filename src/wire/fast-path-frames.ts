@@ -1,6 +1,6 @@
 /**
  * Reads the appends of one leader and writes the replies to it, at fixed offsets and without building messages. The
- * layouts are those of frame.ts, replication-codec.ts and batch/batch.ts.
+ * layouts are those of frame.ts, message.ts and batch/batch.ts.
  */
 import { crc32c } from '../base/addon/addon.ts';
 import { MAX_FRAME_BYTES, MAX_INTEGER } from '../core/limits.ts';

@@ -1,8 +1,10 @@
-/** Reads and writes message fields. Ids and addresses allow only characters that are safe in logs and paths (N21). */
+/** Fields that several formats share. Ids and addresses allow only characters that are safe in logs and paths (N21). */
+
+import { ERRORS, type ErrorCode } from '../base/errors.ts';
 import { MAX_ID_LENGTH } from '../core/limits.ts';
-import type { EntryId, Term, WorkerIdentity } from '../core/types.ts';
-import { type ByteReader, badFrame } from './byte-reader.ts';
-import type { ByteWriter } from './byte-writer.ts';
+import type { EntryId, MachineCode } from '../core/types.ts';
+import { badFrame } from './byte-reader.ts';
+import { ascii, type Codec, custom, list, prose, struct, u8 } from './codec.ts';
 
 export const ID_PATTERN = new RegExp(`^[A-Za-z0-9._-]{1,${MAX_ID_LENGTH}}$`);
 
@@ -12,52 +14,55 @@ export const HEX_128 = /^[0-9a-f]{32}$/;
 /** Pattern of a valid address: `host:port`, at most 255 characters. An IPv6 host must be in brackets. */
 export const ADDRESS_PATTERN = /^(?=.{3,255}$)(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):\d{1,5}$/;
 
-export function writeEntryId(writer: ByteWriter, id: EntryId): void {
-  writer.u64(id.index);
-  writer.u64(id.term);
-}
+export const ID = ascii(ID_PATTERN);
+export const ADDRESS = ascii(ADDRESS_PATTERN);
 
-/** Reads an entry id (index and term). Both are positive, or both 0 for the position before the first entry (N20). */
-export function readEntryId(reader: ByteReader): EntryId {
-  const index = reader.u64();
-  const term = reader.u64();
-  if ((index === 0) !== (term === 0)) throw badFrame('an index and a term of which only one is 0');
-  return { index, term };
-}
+/** 16 bytes, as 32 hex digits. */
+export const UUID = custom(
+  (reader) => reader.hex128(),
+  (writer, id) => writer.hex128(id),
+);
 
-export function writeOptionalEntryId(writer: ByteWriter, id: EntryId | null): void {
-  writer.u8(id === null ? 0 : 1);
-  if (id !== null) writeEntryId(writer, id);
-}
+/** A SHA-256: 32 bytes, as 64 hex digits. */
+export const HASH = struct({ front: UUID, back: UUID }).convert(
+  ({ front, back }) => front + back,
+  (hash) => ({ front: hash.slice(0, 32), back: hash.slice(32) }),
+);
 
-export const readOptionalEntryId = (reader: ByteReader): EntryId | null => (reader.flag() ? readEntryId(reader) : null);
+/** Index and term are positive, or both 0 for the position before the first entry (N20). By hand, since every append has one. */
+export const ENTRY_ID = custom<EntryId>(
+  (reader) => {
+    const index = reader.u64();
+    const term = reader.u64();
+    if ((index === 0) !== (term === 0)) throw badFrame('an index and a term of which only one is 0');
+    return { index, term };
+  },
+  (writer, { index, term }) => {
+    writer.u64(index);
+    writer.u64(term);
+  },
+);
 
-/** Reads the term of a candidate or a leader. Throws BAD_FRAME for term 0, in which nobody can lead. */
-export function readLivingTerm(reader: ByteReader): Term {
-  const term = reader.u64();
-  if (term === 0) throw badFrame('term 0');
-  return term;
-}
+export const ERROR_CODE = ascii(/^[A-Z_]{1,40}$/).refuse(
+  'an unknown error code',
+  (code) => !Object.hasOwn(ERRORS, code),
+) as Codec<ErrorCode>;
 
-export function writeWorkerIdentity(writer: ByteWriter, identity: WorkerIdentity): void {
-  writer.ascii(identity.workerId);
-  writer.hex128(identity.incarnation);
-  writer.ascii(identity.address);
-}
+/** A file name has at most 255 bytes on Linux. */
+const MAX_FILE_BYTES = 255;
+export const MAX_OVERRIDES = 8;
 
-export const readWorkerIdentity = (reader: ByteReader): WorkerIdentity => ({
-  workerId: reader.ascii(ID_PATTERN),
-  incarnation: reader.hex128(),
-  address: reader.ascii(ADDRESS_PATTERN),
+const MODULE = {
+  /** It must not lead out of the directory of the state machine that runs now. */
+  file: prose(MAX_FILE_BYTES).refuse('a module without a plain file name', (file) => /^\.{0,2}$|[/\\\0]/.test(file)),
+  hash: UUID,
+};
+
+/** The identity of a state machine's code. */
+export const MACHINE_CODE: Codec<MachineCode> = struct({
+  ...MODULE,
+  overrides: list(u8, struct(MODULE), MAX_OVERRIDES).convert(
+    (modules) => (modules.length === 0 ? undefined : modules),
+    (modules) => modules ?? [],
+  ),
 });
-
-/** Writes `value` as one byte: its position in `values`. Only append to `values`, so that positions stay valid. */
-export function writeChoice<T extends string>(writer: ByteWriter, values: readonly T[], value: T): void {
-  writer.u8(values.indexOf(value));
-}
-
-export function readChoice<T extends string>(reader: ByteReader, values: readonly T[]): T {
-  const value = values[reader.u8()];
-  if (value === undefined) throw badFrame('an unknown choice');
-  return value;
-}

@@ -10,10 +10,12 @@
  *   16 u64 sublog = 0
  *   24 head, up to headBytes; then batches, up to frameBytes
  */
+
 import { crc32c } from '../base/addon/addon.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
+import type { Table, UnionOf } from './codec.ts';
 
 export const FRAME_HEADER_BYTES = 24;
 const HEAD_BYTES_OFFSET = 4;
@@ -91,6 +93,23 @@ export const FRAME_TYPES = {
   archived: 98,
 } as const;
 
+const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));
+
+/** Reads the rest of a head by the codec that `codecs` has for its type. Throws BAD_FRAME if there is none; `what` names them. */
+export function readHead<Codecs extends Table>(
+  codecs: Codecs,
+  what: string,
+  type: number,
+  head: ByteReader,
+): UnionOf<Codecs> {
+  const kind = KINDS.get(type) ?? '';
+  const codec = codecs[kind];
+  if (codec === undefined) throw badFrame(`no ${what} has type ${type}`);
+  const message = Object.assign({ kind }, codec.read(head));
+  head.end();
+  return message as UnionOf<Codecs>;
+}
+
 /** A received frame whose checksum was correct. `head` reads the fields of the message. */
 export interface OpenFrame {
   readonly type: number;
@@ -153,4 +172,42 @@ export function openFrame(frame: Uint8Array): OpenFrame {
     head: new ByteReader(frame, FRAME_HEADER_BYTES, headBytes),
     batches: headBytes === frame.length ? NO_BYTES : frame.subarray(headBytes),
   };
+}
+
+/**
+ * Number of unused bytes in front of an encoded log batch. A leader writes a message header there, so that it can send
+ * both without a copy. Only the first message may do so: a second header could overwrite the first before it is sent.
+ */
+export const FRAME_HEADROOM_BYTES = 128;
+
+/** Only the newest batch is remembered: a leader sends a batch when it has encoded it, unless its followers lag. */
+let free: Uint8Array | null = null;
+
+export function offerHeadroom(batch: Uint8Array): void {
+  free = batch;
+}
+
+/** Writes `head` into the free memory in front of `batch`. Returns both as one frame; null if no memory is free. */
+export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | null {
+  if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;
+  free = null;
+  const start = batch.byteOffset - head.length;
+  const frame = Buffer.from(batch.buffer as ArrayBuffer, start, head.length + batch.length);
+  frame.set(head);
+  return frame;
+}
+
+/** Ping and pong detect a dead peer on an idle link (N13), which would otherwise stay open for minutes. */
+export const PING = finishFrame(startFrame(FRAME_TYPES.ping, 0));
+export const PONG = finishFrame(startFrame(FRAME_TYPES.pong, 0));
+
+export function livenessOf(frame: Uint8Array): 'ping' | 'pong' | undefined {
+  switch (claimedType(frame)) {
+    case FRAME_TYPES.ping:
+      return Buffer.compare(frame, PING) === 0 ? 'ping' : undefined;
+    case FRAME_TYPES.pong:
+      return Buffer.compare(frame, PONG) === 0 ? 'pong' : undefined;
+    default:
+      return undefined;
+  }
 }

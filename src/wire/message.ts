@@ -1,55 +1,140 @@
 /** Encodes and checks (N20) the messages between workers and scribes. Decoded batches are views of the frame. */
-import type { Append, Message, ReadReply } from '../core/messages.ts';
+
+import type { Append, AppendReply, Candidacy, Message, ProbeReply, ReadReply } from '../core/messages.ts';
 import type { Batch } from '../core/types.ts';
-import { decodeBatches } from './batch/batch.ts';
-import { badFrame } from './byte-reader.ts';
-import type { MessageCodec } from './codec.ts';
-import {
-  leaderGone,
-  leaderNotice,
-  probe,
-  probeReply,
-  takeOver,
-  transferVote,
-  vote,
-  voteReply,
-} from './election-codec.ts';
-import { claimedType, FRAME_TYPES, finishHead, openFrame, startFrame } from './frame.ts';
-import { frameInPlace } from './frame-headroom.ts';
-import { indexReply, indexRequest, read, readReply } from './reading-codec.ts';
-import { append, appendReply, configurationNotice, fetch, follow, objection } from './replication-codec.ts';
+import { checkAdjacent, decodeBatches } from './batch/batch.ts';
+import { type ByteReader, badFrame } from './byte-reader.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import { type Codec, choice, custom, flag, nullable, struct, u32, u64 } from './codec.ts';
+import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts';
+import { ADDRESS, ENTRY_ID, ID, UUID } from './fields.ts';
+import { claimedType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
 
-type MessageKind = Message['kind'];
-type AnyCodec = MessageCodec<Message>;
+/** The term of a candidate or a leader. Nobody can lead in term 0. */
+function readLivingTerm(head: ByteReader): number {
+  const term = head.u64();
+  if (term === 0) throw badFrame('term 0');
+  return term;
+}
 
-const CODECS: { readonly [K in MessageKind]: MessageCodec<Extract<Message, { kind: K }>> } = {
-  probe,
-  probeReply,
-  vote,
-  takeOver,
-  transferVote,
-  voteReply,
-  append,
-  appendReply,
-  read,
-  readReply,
-  fetch,
-  configurationNotice,
-  follow,
-  leaderNotice,
-  leaderGone,
-  objection,
-  indexRequest,
-  indexReply,
+const LIVING_TERM = custom(readLivingTerm, u64.write);
+const OPTIONAL_ENTRY_ID = nullable(ENTRY_ID);
+const WORKER = struct({ workerId: ID, incarnation: UUID, address: ADDRESS });
+const LEADER = { term: LIVING_TERM, incarnation: UUID };
+/** The clock returns fractions of a millisecond. Whole ones are enough. */
+const WHOLE_MILLIS = u64.convert(Number, (millis) => Math.floor(Math.max(0, millis)));
+
+/** A candidate asks for votes in a new term (R2), so the last entry of its log must have a lower term. */
+const candidacy = <Vote extends Candidacy>(vote: Codec<Vote>): Codec<Vote> =>
+  vote.refuse('a candidate whose log is not older than the term it asks for', ({ term, tail }) => tail.term >= term);
+
+const PROBE_REPLY = struct({
+  round: u64,
+  term: u64,
+  tail: ENTRY_ID,
+  logStart: ENTRY_ID,
+  commit: ENTRY_ID,
+  configuration: struct({ id: ENTRY_ID, configuration: CONFIGURATION_OR_EMPTY }),
+  leader: nullable(struct({ identity: WORKER, term: LIVING_TERM, silentMillis: WHOLE_MILLIS })),
+  leaderLive: flag,
+  storage: choice(['ok', 'not-member', 'repairing']),
+});
+
+/** Appends and their replies are written by hand, since they are sent for every batch. */
+type Declared = Exclude<Message, Append | AppendReply>;
+
+/** The head of each message. core/messages.ts explains the fields. */
+const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind' | 'batches'>> } = {
+  probe: struct({ round: u64 }),
+  probeReply: PROBE_REPLY,
+  vote: candidacy(struct({ ...LEADER, tail: ENTRY_ID })),
+  transferVote: candidacy(struct({ ...LEADER, tail: ENTRY_ID, askedIn: LIVING_TERM })),
+  voteReply: struct({
+    requestTerm: LIVING_TERM,
+    term: u64,
+    reason: choice(['granted', 'stale-term', 'already-voted', 'log-behind', 'leader-live', 'storage']),
+    tail: ENTRY_ID,
+  }),
+  takeOver: struct({ ...LEADER, tail: ENTRY_ID }),
+  leaderNotice: struct({ term: u64, leader: nullable(WORKER) }),
+  leaderGone: struct({
+    turn: u32,
+    answer: custom<ProbeReply>((head) => ({ kind: 'probeReply', ...PROBE_REPLY.read(head) }), PROBE_REPLY.write),
+  }),
+  objection: struct({ ...LEADER, committed: ENTRY_ID }),
+  fetch: struct({ ...LEADER, source: UUID, upTo: ENTRY_ID, leaderTimeoutMillis: u32 }),
+  configurationNotice: struct({ term: LIVING_TERM, configuration: LOGGED_CONFIGURATION, committed: flag }),
+  follow: struct({ tail: ENTRY_ID }),
+  read: struct({ request: u64, prev: ENTRY_ID, asOf: OPTIONAL_ENTRY_ID, maxBytes: u32 }),
+  readReply: struct({
+    request: u64,
+    outcome: choice(['entries', 'conflict', 'gone', 'unable', 'unknown']),
+    hint: ENTRY_ID,
+    commit: ENTRY_ID,
+  }),
+  indexRequest: struct({ request: u64 }),
+  indexReply: struct({ request: u64, index: nullable(u64) }),
 };
 
-const CODECS_BY_TYPE: readonly (AnyCodec | undefined)[] = Object.values(CODECS).reduce<(AnyCodec | undefined)[]>(
-  (table, codec) => {
-    table[codec.type] = codec as AnyCodec;
-    return table;
-  },
-  new Array(FRAME_TYPES.objection + 1).fill(undefined),
-);
+function writeAppend(head: ByteWriter, message: Append): void {
+  head.u64(message.term);
+  head.hex128(message.incarnation);
+  ENTRY_ID.write(head, message.prev);
+  head.u64(message.commit);
+  head.u64(message.round);
+  head.u8(message.echo ? 1 : 0);
+  head.u32(message.leaseMillis);
+  head.u32(message.leaderTimeoutMillis);
+}
+
+function readAppend(head: ByteReader, batches: readonly Batch[]): Append {
+  const message: Append = {
+    kind: 'append',
+    term: readLivingTerm(head),
+    incarnation: head.hex128(),
+    prev: ENTRY_ID.read(head),
+    commit: head.u64(),
+    round: head.u64(),
+    echo: head.flag(),
+    leaseMillis: head.u32(),
+    leaderTimeoutMillis: head.u32(),
+    batches,
+  };
+  const end = checkAdjacent(message.prev, batches);
+  if (end.term > message.term) throw badFrame('an entry from a later term than its leader');
+  return message;
+}
+
+function writeAppendReply(head: ByteWriter, message: AppendReply): void {
+  head.u64(message.term);
+  head.hex128(message.incarnation);
+  ENTRY_ID.write(head, message.durable);
+  OPTIONAL_ENTRY_ID.write(head, message.conflict);
+  head.u64(message.round);
+  head.u32(message.leaseMillis);
+  head.u64(Math.round(message.fsyncMicros));
+}
+
+const readAppendReply = (head: ByteReader): AppendReply => ({
+  kind: 'appendReply',
+  term: readLivingTerm(head),
+  incarnation: head.hex128(),
+  durable: ENTRY_ID.read(head),
+  conflict: OPTIONAL_ENTRY_ID.read(head),
+  round: head.u64(),
+  leaseMillis: head.u32(),
+  fsyncMicros: head.u64(),
+});
+
+function readMessage(type: number, head: ByteReader, batches: readonly Batch[]): Message {
+  if (type === FRAME_TYPES.append) return readAppend(head, batches);
+  if (type === FRAME_TYPES.appendReply) return readAppendReply(head);
+  const message = readHead(HEADS, 'message between peers', type, head);
+  if (message.kind !== 'readReply') return message;
+  if (message.outcome !== 'entries' && batches.length > 0) throw badFrame('entries in an answer that has none');
+  checkAdjacent(null, batches);
+  return { ...message, batches };
+}
 
 const NO_BATCHES: readonly Batch[] = [];
 const HEAD_CAPACITY = 128;
@@ -65,12 +150,13 @@ export function framesBatches(frame: Uint8Array): boolean {
 
 /** Encodes a message as a frame. A single batch is not copied if the memory before it is free for the frame header. */
 export function encodeMessage(message: Message): Uint8Array {
-  const codec = CODECS[message.kind] as AnyCodec;
   const batches = carriesBatches(message) ? message.batches : NO_BATCHES;
   let batchBytes = 0;
   for (const batch of batches) batchBytes += batch.bytes.length;
-  const writer = startFrame(codec.type, HEAD_CAPACITY);
-  codec.write(writer, message);
+  const writer = startFrame(FRAME_TYPES[message.kind], HEAD_CAPACITY);
+  if (message.kind === 'append') writeAppend(writer, message);
+  else if (message.kind === 'appendReply') writeAppendReply(writer, message);
+  else (HEADS[message.kind] as Codec<unknown>).write(writer, message);
   finishHead(writer, batchBytes);
   const head = writer.written();
   if (batches.length === 0) return head;
@@ -81,10 +167,8 @@ export function encodeMessage(message: Message): Uint8Array {
 /** Decodes and validates one frame. Throws BAD_FRAME or BAD_BATCH. */
 export function decodeMessage(frame: Uint8Array): Message {
   const { type, head, batches: batchBytes } = openFrame(frame);
-  const codec = CODECS_BY_TYPE[type];
-  if (codec === undefined) throw badFrame(`no message between peers has type ${type}`);
   const batches = batchBytes.length === 0 ? NO_BATCHES : decodeBatches(batchBytes);
-  const message = codec.read(head, batches);
+  const message = readMessage(type, head, batches);
   head.end();
   if (batches.length > 0 && !carriesBatches(message)) throw badFrame('batches behind a message that has none');
   return message;

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { encodeSnapshot } from '../../src/wire/snapshot.ts';
+import { MANIFEST } from '../../src/wire/snapshot.ts';
 import { BATCHES, SAMPLES, SNAPSHOT } from './samples.ts';
 
 /** From dist/test/wire back to the sources. */
@@ -19,7 +19,7 @@ export const readGolden = (name: string): Buffer =>
 export const currentVectors = (): { name: string; bytes: Uint8Array }[] => [
   ...SAMPLES.map(({ name, frame }) => ({ name, bytes: frame })),
   ...Object.entries(BATCHES).map(([kind, { bytes }]) => ({ name: `batch-${kind}`, bytes })),
-  { name: 'snapshot', bytes: encodeSnapshot(SNAPSHOT) },
+  { name: 'snapshot', bytes: MANIFEST.encode(SNAPSHOT) },
 ];
 
 function inLines(bytes: Uint8Array): string {

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { decodeBatch } from '../../src/wire/batch/batch.ts';
-import { FRAME_TYPES } from '../../src/wire/frame.ts';
-import { PING, PONG } from '../../src/wire/liveness.ts';
-import { decodeSnapshot } from '../../src/wire/snapshot.ts';
+import { FRAME_TYPES, PING, PONG } from '../../src/wire/frame.ts';
+import { MANIFEST } from '../../src/wire/snapshot.ts';
 import { bitFlips, prefixes } from './frames.ts';
 import { currentVectors, readGolden } from './golden-files.ts';
 import { BATCHES, SAMPLES, SNAPSHOT } from './samples.ts';
@@ -38,7 +37,7 @@ describe('golden vectors', () => {
     it(`batch-${kind} is read as committed`, () => assert.deepEqual(decodeBatch(readGolden(`batch-${kind}`)), batch));
   }
 
-  it('snapshot is read as committed', () => assert.deepEqual(decodeSnapshot(readGolden('snapshot')), SNAPSHOT));
+  it('snapshot is read as committed', () => assert.deepEqual(MANIFEST.decode(readGolden('snapshot')), SNAPSHOT));
 
   it('covers every frame type there is', () => {
     const covered = new Set(SAMPLES.map(({ frame }) => frame[8]));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { isScriptoriumError } from '../../src/base/errors.ts';
-import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
+import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
 import { snapshot } from './arbitraries.ts';
 import { bitFlips, prefixes } from './frames.ts';
 import { SNAPSHOT } from './samples.ts';
@@ -12,19 +12,19 @@ const BAD_FRAME = { code: 'BAD_FRAME' };
 
 describe('manifest of a snapshot', () => {
   it('comes back as it was written', () => {
-    fc.assert(fc.property(snapshot, (written) => assert.deepEqual(decodeSnapshot(encodeSnapshot(written)), written)));
+    fc.assert(fc.property(snapshot, (written) => assert.deepEqual(MANIFEST.decode(MANIFEST.encode(written)), written)));
   });
 
   it('N02: cut at any byte, or followed by anything, is refused', () => {
-    const whole = encodeSnapshot(SNAPSHOT);
-    for (const prefix of prefixes(whole)) assert.throws(() => decodeSnapshot(prefix), BAD_FRAME);
-    assert.throws(() => decodeSnapshot(Buffer.concat([whole, Buffer.alloc(1)])), BAD_FRAME);
+    const whole = MANIFEST.encode(SNAPSHOT);
+    for (const prefix of prefixes(whole)) assert.throws(() => MANIFEST.decode(prefix), BAD_FRAME);
+    assert.throws(() => MANIFEST.decode(Buffer.concat([whole, Buffer.alloc(1)])), BAD_FRAME);
   });
 
   it('N03: with any one bit wrong is read as something else, or refused, typed', () => {
-    for (const { bytes, bit } of bitFlips(encodeSnapshot(SNAPSHOT))) {
+    for (const { bytes, bit } of bitFlips(MANIFEST.encode(SNAPSHOT))) {
       try {
-        assert.notDeepEqual(decodeSnapshot(bytes), SNAPSHOT, `bit ${bit} went unnoticed`);
+        assert.notDeepEqual(MANIFEST.decode(bytes), SNAPSHOT, `bit ${bit} went unnoticed`);
       } catch (error) {
         assert.ok(isScriptoriumError(error), String(error));
       }
@@ -39,7 +39,7 @@ describe('manifest of a snapshot', () => {
       { bytes: blocks * SNAPSHOT_BLOCK_BYTES + 1 },
     ];
     for (const wrong of impossible) {
-      assert.throws(() => decodeSnapshot(encodeSnapshot({ ...SNAPSHOT, ...wrong })), BAD_FRAME);
+      assert.throws(() => MANIFEST.decode(MANIFEST.encode({ ...SNAPSHOT, ...wrong })), BAD_FRAME);
     }
   });
 });

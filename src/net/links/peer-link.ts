@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Peer } from '../../core/effects.ts';
 import type { Append, Message, PeerKey } from '../../core/messages.ts';
-import { livenessOf, PING, PONG } from '../../wire/liveness.ts';
+import { livenessOf, PING, PONG } from '../../wire/frame.ts';
 import { decodeMessage, framesBatches } from '../../wire/message.ts';
 import { whyTooNew } from '../../wire/protocols.ts';
 import type { Dialer } from './dialer.ts';

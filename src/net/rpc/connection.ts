@@ -11,7 +11,7 @@ import {
   encodeRequest,
   type Failure,
 } from '../../wire/client-protocol.ts';
-import { claimedType, FRAME_TYPES } from '../../wire/frame.ts';
+import { claimedType, FRAME_TYPES, livenessOf, PING } from '../../wire/frame.ts';
 import {
   acceptAnswer,
   decodeHandshake,
@@ -20,7 +20,6 @@ import {
   type LinkIdentity,
   type Welcome,
 } from '../../wire/handshake.ts';
-import { livenessOf, PING } from '../../wire/liveness.ts';
 import { PROTOCOL_MAX, whyTooNew } from '../../wire/protocols.ts';
 import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';

@@ -2,6 +2,7 @@
 
 import { pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { ListedPack, PackCall } from '../../wire/object-protocol.ts';
 import {
   blocksIn,
   checkPiece,
@@ -17,7 +18,6 @@ import {
   piecesOf,
   sizeOf,
 } from '../../wire/packs/pack.ts';
-import type { ListedPack, PackCall } from '../../wire/packs/protocol.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 

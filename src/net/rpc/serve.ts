@@ -1,7 +1,7 @@
 /** The server's end of a client's link: answers pings, and closes the link after a malformed request. */
 import { isScriptoriumError } from '../../base/errors.ts';
 import { type ClientRequest, decodeRequest, encodeReply } from '../../wire/client-protocol.ts';
-import { livenessOf, PONG } from '../../wire/liveness.ts';
+import { livenessOf, PONG } from '../../wire/frame.ts';
 import { whyTooNew } from '../../wire/protocols.ts';
 import { whyForbidden } from '../links/permission.ts';
 import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';

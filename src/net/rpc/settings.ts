@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { integer, optionsCheck } from '../../base/options.ts';
-import type { Settings } from '../../wire/batch/settings.ts';
+import type { Settings } from '../../wire/client-protocol.ts';
 import type { Access } from '../security.ts';
 import type { SettingsStatus } from '../status/status.ts';
 import { askOnce } from './status-queries.ts';

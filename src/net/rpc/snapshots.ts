@@ -4,7 +4,7 @@
  */
 import { systemClock } from '../../base/clock.ts';
 import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../wire/objects.ts';
-import { encodeSnapshot, type Snapshot } from '../../wire/snapshot.ts';
+import { MANIFEST, type Snapshot } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
 import type { Connection } from './connection.ts';
 import { type Blocks, checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
@@ -27,7 +27,7 @@ export async function storeSnapshot(
   const manifest = (totals: Totals): Uint8Array => {
     check();
     snapshot = { ...described, ...totals };
-    return encodeSnapshot(snapshot);
+    return MANIFEST.encode(snapshot);
   };
   await writeObject(access, scribes, quorum, 'snapshot', blocks, manifest, signal);
   return snapshot;

@@ -2,7 +2,7 @@
 
 import type { MissingEntry, Role } from '../../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../../core/types.ts';
-import type { Settings } from '../../wire/batch/settings.ts';
+import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
 import type { HistoryStatus } from './event-history.ts';

@@ -8,10 +8,8 @@ import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts'
 import { answerRequests } from '../../net/rpc/serve.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
 import type { DiskProbe } from '../../storage/disk-probe.ts';
-import type { Settings } from '../../wire/batch/settings.ts';
-import { type ClientReply, type ClientRequest, encodeReply } from '../../wire/client-protocol.ts';
-import { isAboutObjects } from '../../wire/object-protocol.ts';
-import { isAboutPacks } from '../../wire/packs/protocol.ts';
+import { type ClientReply, type ClientRequest, encodeReply, type Settings } from '../../wire/client-protocol.ts';
+import { isAboutObjects, isAboutPacks } from '../../wire/object-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import type { ObjectService } from './objects/service.ts';

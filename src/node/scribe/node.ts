@@ -24,7 +24,7 @@ import { ObjectStore } from '../../storage/objects/object-store.ts';
 import { PackFiles } from '../../storage/packs/pack-files.ts';
 import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
-import type { ArchiveReport } from '../../wire/packs/protocol.ts';
+import type { ArchiveReport } from '../../wire/object-protocol.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskProber } from './disk-prober.ts';
 import { DiskTimer } from './disk-timer.ts';

@@ -11,14 +11,14 @@ import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts'
 import type { Connection } from '../../net/rpc/connection.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
 import type { EntryWriter } from '../../wire/batch/entries.ts';
-import type { SwapStep } from '../../wire/batch/machine-code.ts';
-import type { Settings } from '../../wire/batch/settings.ts';
 import {
   type ClientReply,
   type ClientRequest,
   encodeReply,
   encodeRequest,
   MAX_RESULTS_BYTES,
+  type Settings,
+  type SwapStep,
 } from '../../wire/client-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';

@@ -17,7 +17,7 @@ import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
-import type { Settings } from '../../wire/batch/settings.ts';
+import type { Settings } from '../../wire/client-protocol.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';

@@ -8,7 +8,7 @@ import { encodeBatch } from '../../wire/batch/batch.ts';
 import { BatchCursor } from '../../wire/batch/batch-cursor.ts';
 import { BatchStage } from '../../wire/batch/batch-stage.ts';
 import { encodeEntry } from '../../wire/batch/entries.ts';
-import { decodeLabel, encodeLabel, type Label, manifestOf } from '../../wire/objects.ts';
+import { type Label, manifestOf, OBJECT_LABEL } from '../../wire/objects.ts';
 import type { Journal } from '../journal.ts';
 
 /** The first byte of each entry. */
@@ -51,7 +51,7 @@ export class ObjectLog {
 
   /** Appends a label twice, because a scribe that cannot read it cannot tell its peers which object to send. */
   appendLabel(label: Label): number {
-    const bytes = encodeLabel(label);
+    const bytes = OBJECT_LABEL.encode(label);
     return this.#append(LABEL, [bytes, bytes]);
   }
 
@@ -118,7 +118,7 @@ const entryOf = (kind: number, bytes: Uint8Array): Uint8Array => Buffer.concat([
 function understand(entry: Uint8Array): Label {
   try {
     if (entry[0] !== LABEL) throw new ScriptoriumError('BAD_FRAME', 'an unknown kind of entry');
-    const label = decodeLabel(entry.subarray(1));
+    const label = OBJECT_LABEL.decode(entry.subarray(1));
     manifestOf(label.descriptor);
     return label;
   } catch (cause) {

@@ -5,6 +5,7 @@ import { crc32c } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { ByteReader, u32At } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
+import { type ListedPack, PIECE_HEADROOM_BYTES } from '../../wire/object-protocol.ts';
 import {
   blankPiece,
   blocksIn,
@@ -14,14 +15,12 @@ import {
   MAX_PIECE_BLOCKS,
   NO_CATALOG,
   PACK_BLOCK_BYTES,
+  PACK_CATALOG,
   type PackCatalog,
   type PackName,
   type Piece,
-  readCatalog,
   SUM_BYTES,
-  writeCatalog,
 } from '../../wire/packs/pack.ts';
-import { type ListedPack, PIECE_HEADROOM_BYTES } from '../../wire/packs/protocol.ts';
 import { cannotMake } from '../file-errors.ts';
 import { NewFile, syncFolder, UNFINISHED } from './new-file.ts';
 
@@ -72,7 +71,7 @@ const encodeTrailer = ({ clusterId, id }: PackName, size: number): Uint8Array =>
   });
 
 const encodeCatalogFile = (clusterId: string, catalog: PackCatalog): Uint8Array =>
-  framed(CATALOG_MAGIC, clusterId, (writer) => writeCatalog(writer, catalog));
+  framed(CATALOG_MAGIC, clusterId, (writer) => PACK_CATALOG.write(writer, catalog));
 
 /** Null if the file is damaged or another cluster's. Throws UNSUPPORTED_FORMAT. */
 export function decodeCatalogFile(clusterId: string, bytes: Uint8Array): PackCatalog | null {
@@ -83,7 +82,7 @@ export function decodeCatalogFile(clusterId: string, bytes: Uint8Array): PackCat
   const version = reader.u32();
   if (version !== VERSION)
     throw new ScriptoriumError('UNSUPPORTED_FORMAT', `the packs have format ${version}; this program reads ${VERSION}`);
-  return reader.hex128() === clusterId ? readCatalog(reader) : null;
+  return reader.hex128() === clusterId ? PACK_CATALOG.read(reader) : null;
 }
 
 export class PackFiles {

@@ -7,6 +7,7 @@
  *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
  *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`.
  */
+
 import { crc32c } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
@@ -14,17 +15,28 @@ import {
   type Batch,
   type BatchKind,
   type Configuration,
+  type EntryId,
   type Index,
   isLoad,
+  lastIndex,
   type Swap,
   type Term,
 } from '../../core/types.ts';
-import { ByteReader } from '../byte-reader.ts';
+import { ByteReader, badFrame } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
-import { decodeConfiguration, encodeConfiguration } from '../configuration.ts';
-import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame-headroom.ts';
-import { countEntries, ENTRY_HEADER_BYTES, type EntryWriter, encodeEntry } from './entries.ts';
-import { MAX_CODE_BYTES, readCode, writeCode } from './machine-code.ts';
+import { type Codec, flag, struct } from '../codec.ts';
+import { CONFIGURATION } from '../configuration.ts';
+import { MACHINE_CODE } from '../fields.ts';
+import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
+import {
+  countEntries,
+  ENTRY_HEADER_BYTES,
+  type EntryWriter,
+  encodeEntry,
+  entryLength,
+  sessionHeaderAt,
+} from './entries.ts';
+import { writeSessionHeader } from './session-header.ts';
 
 export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
@@ -123,7 +135,7 @@ export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
   encodeBatch({ ...place, kind: 'noop', count, body: EMPTY_ENTRY });
 
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
-  encodeBatch({ ...place, kind: 'configuration', count: 1, body: encodeEntry(encodeConfiguration(configuration)) });
+  encodeBatch({ ...place, kind: 'configuration', count: 1, body: encodeEntry(CONFIGURATION.encode(configuration)) });
 
 /** Encodes the order to skip the entry at `index`. Its only entry holds this index as a u64. */
 export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
@@ -132,13 +144,15 @@ export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
   return { ...encodeBatch({ ...place, kind: 'skip', count: 1, body: encodeEntry(writer.written()) }), skipped: index };
 }
 
-/** Encodes the order to replace the state machine. Its only entry names both modules; see machine-code.ts. */
+const SWAP: Codec<Swap> = struct({
+  from: MACHINE_CODE,
+  to: MACHINE_CODE,
+  replays: flag.convert<true | undefined>((isSet) => isSet || undefined, Boolean),
+});
+
+/** Encodes the order to replace the state machine. Its only entry names both modules. */
 export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
-  const writer = new ByteWriter(2 * MAX_CODE_BYTES + 1);
-  writeCode(writer, swap.from);
-  writeCode(writer, swap.to);
-  writer.u8(swap.replays === true ? 1 : 0);
-  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(writer.written()) }), swap };
+  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(SWAP.encode(swap)) }), swap };
 }
 
 export const batchBody = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
@@ -212,17 +226,12 @@ function readSkipped(batch: Batch): Index {
 }
 
 function readSwap(batch: Batch): Swap {
-  const reader = new ByteReader(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES));
-  return asBadBatch(() => {
-    const swap = { from: readCode(reader), to: readCode(reader), ...(reader.flag() && { replays: true as const }) };
-    reader.end();
-    return swap;
-  });
+  return asBadBatch(() => SWAP.decode(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
 }
 
 function readLoggedConfiguration(batch: Batch): Configuration {
   const entry = batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES);
-  return asBadBatch(() => decodeConfiguration(entry));
+  return asBadBatch(() => CONFIGURATION.decode(entry));
 }
 
 const integer = (reader: ByteReader): number => asBadBatch(() => reader.u64());
@@ -237,3 +246,33 @@ function asBadBatch<T>(read: () => T): T {
 }
 
 const badBatch = (why: string): ScriptoriumError => new ScriptoriumError('BAD_BATCH', `bad batch: ${why}`);
+
+/** Throws BAD_FRAME if `batches` do not directly follow log entry `prev`. If `prev` is null, any index may be first (N20). */
+export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): EntryId {
+  let end = prev;
+  for (const batch of batches) {
+    if (end !== null && batch.firstIndex !== end.index + 1) throw badFrame('batches that do not follow each other');
+    if (end !== null && batch.term < end.term) throw badFrame('batches whose terms go back');
+    end = { index: lastIndex(batch), term: batch.term };
+  }
+  return end ?? { index: 0, term: 0 };
+}
+
+/**
+ * The entries of `batch` through `index`, which must not lie before it. A call that goes on beyond `index` is shortened too: a
+ * client puts the commands of unrelated callers into one call, so those before `index` must stay.
+ */
+export function cutBatch(batch: Batch, index: Index): Batch {
+  if (lastIndex(batch) <= index) return batch;
+  const count = index - batch.firstIndex + 1;
+  if (batch.kind === 'noop') return encodeNoopBatch(batch, count);
+  const body = Buffer.from(batchBody(batch.bytes));
+  let end = 0;
+  for (let left = count; left > 0; left--) {
+    const call = sessionHeaderAt(body, end);
+    if (call !== null && call.count > left)
+      writeSessionHeader(body, end + ENTRY_HEADER_BYTES, { ...call, count: left });
+    end += ENTRY_HEADER_BYTES + entryLength(body, end);
+  }
+  return encodeBatch({ ...batch, count, body: body.subarray(0, end) });
+}

@@ -4,10 +4,12 @@
  *
  *    a piece: u32 size of the pack; u32 first block; u32 number of blocks; u32 checksum of each block; the blocks
  */
+
 import { crc32c } from '../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { type ByteReader, badFrame, u32At } from '../byte-reader.ts';
+import { u32At } from '../byte-reader.ts';
 import { ByteWriter, putU32 } from '../byte-writer.ts';
+import { type Codec, list, struct, u32, u64 } from '../codec.ts';
 
 export const PACK_BLOCK_BYTES = 16 * 1024;
 export const MAX_PACK_BYTES = 64 * 1024 * 1024;
@@ -32,6 +34,8 @@ export interface PackCatalog {
   readonly live: readonly number[];
 }
 
+export const PACK_IDS = list(u32, u64, MAX_PACKS);
+export const PACK_CATALOG: Codec<PackCatalog> = struct({ index: u64, through: u64, live: PACK_IDS });
 export const NO_CATALOG: PackCatalog = { index: 0, through: 0, live: [] };
 
 export function deadBy({ through, live }: PackCatalog): (id: number) => boolean {
@@ -159,24 +163,4 @@ export function checkPiece(name: PackName, bytes: Uint8Array): Piece {
     if (u32At(piece.sums, SUM_BYTES * block) !== sumOf(salt, first, piece.data, block))
       throw new ScriptoriumError('CORRUPT', `block ${first + block} of pack ${name.id} does not match its checksum`);
   return piece;
-}
-
-export function writeCatalog(writer: ByteWriter, { index, through, live }: PackCatalog): void {
-  writer.u64(index);
-  writer.u64(through);
-  writer.u32(live.length);
-  for (const id of live) writer.u64(id);
-}
-
-export const readCatalog = (reader: ByteReader): PackCatalog => ({
-  index: reader.u64(),
-  through: reader.u64(),
-  live: readPerPack(reader, () => reader.u64()),
-});
-
-/** Reads a u32, and so many items. */
-export function readPerPack<T>(reader: ByteReader, read: () => T): T[] {
-  const length = reader.u32();
-  if (length > MAX_PACKS) throw badFrame('too many packs');
-  return Array.from({ length }, read);
 }

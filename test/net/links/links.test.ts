@@ -4,6 +4,7 @@ import { after, describe, it } from 'node:test';
 import type { Append } from '../../../src/core/messages.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
+import { PING, PONG } from '../../../src/wire/frame.ts';
 import {
   ANY_CLUSTER,
   answerHello,
@@ -12,7 +13,6 @@ import {
   hello,
   type LinkIdentity,
 } from '../../../src/wire/handshake.ts';
-import { PING, PONG } from '../../../src/wire/liveness.ts';
 import { encodeMessage } from '../../../src/wire/message.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../../src/wire/protocols.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';

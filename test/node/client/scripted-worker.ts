@@ -5,8 +5,8 @@ import { selectTransport } from '../../../src/net/links/transport/select.ts';
 import type { Link, Listener } from '../../../src/net/links/transport/transport.ts';
 import { sessionHeaderAt } from '../../../src/wire/batch/entries.ts';
 import { type ClientReply, type ClientRequest, decodeRequest, encodeReply } from '../../../src/wire/client-protocol.ts';
+import { livenessOf, PONG } from '../../../src/wire/frame.ts';
 import { answerHello, decodeHandshake, encodeHandshake, type Hello } from '../../../src/wire/handshake.ts';
-import { livenessOf, PONG } from '../../../src/wire/liveness.ts';
 import { encodeResults } from '../../../src/wire/results.ts';
 
 export const CLUSTER = 'c1'.repeat(16);

@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { openClientConnection, type ScribeBackend } from '../../../src/node/scribe/client-connection.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { decodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
-import { livenessOf, PING } from '../../../src/wire/liveness.ts';
+import { livenessOf, PING } from '../../../src/wire/frame.ts';
 import type { ObjectAnswer } from '../../../src/wire/object-protocol.ts';
 import { MAX_BLOCK_REQUESTS } from '../../../src/wire/snapshot.ts';
 import { REQUESTS } from '../../wire/samples.ts';

@@ -1,8 +1,8 @@
 /** A scribe's answers to requests for packs, one instance for each link. Uploads and holds end with their link. */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { ArchiveReport, PackAnswer, PackCall } from '../../../wire/object-protocol.ts';
 import { checkPiece, type Piece } from '../../../wire/packs/pack.ts';
-import type { ArchiveReport, PackAnswer, PackCall } from '../../../wire/packs/protocol.ts';
 import type { PackKeeper } from './keeper.ts';
 
 /** A writer that sends nothing for this long has given up. */

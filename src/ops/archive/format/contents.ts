@@ -1,21 +1,14 @@
-/**
- * What is inside the envelope of each kind of object; a pack is there as it is. Decoders throw BAD_FRAME or BAD_BATCH.
- *
- *    segment:   u32 count, u64 id of each pack; the batches as they are in the log
- *    snapshot:  u32 length, the manifest (see wire/snapshot.ts); u64 through; u32 count, u64 id of each live pack
- *    part:      for each of up to PART_BLOCKS blocks of a snapshot: u32 length, the block
- *    bundle:    u32 length, meta; the bundle's bytes
- */
+/** What is inside the envelope of each kind of object; a pack is there as it is. Decoders throw BAD_FRAME or BAD_BATCH. */
+
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
 import { type Batch, lastIndex } from '../../../core/types.ts';
 import { MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
-import { checkAdjacent } from '../../../wire/batch/adjacent.ts';
-import { decodeBatches } from '../../../wire/batch/batch.ts';
-import { ByteReader, badFrame } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { checkAdjacent, decodeBatches } from '../../../wire/batch/batch.ts';
+import { badFrame } from '../../../wire/byte-reader.ts';
+import { bytes, custom, repeated, rest, struct, u32, u64 } from '../../../wire/codec.ts';
 import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
-import { MAX_PACK_BYTES, MAX_PACKS, type PackCatalog, readPerPack } from '../../../wire/packs/pack.ts';
-import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
+import { MAX_PACK_BYTES, MAX_PACKS, PACK_IDS, type PackCatalog } from '../../../wire/packs/pack.ts';
+import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 
 /** The batches of one segment have at most so many bytes together. */
@@ -65,63 +58,38 @@ export const nameOfSnapshot = (snapshot: Snapshot): SnapshotName => ({
   parts: Math.ceil(snapshot.blocks / PART_BLOCKS),
 });
 
+const META = bytes(u32, MAX_META_BYTES);
+/** The writer checks the bound too: an object that cannot be read must not count as archived. */
+const PACKS = custom(PACK_IDS.read, (writer, ids) => {
+  if (ids.length > MAX_PACKS) throw badFrame('too many packs');
+  PACK_IDS.write(writer, ids);
+});
+const SEGMENT = struct({ packs: PACKS, batches: rest });
+const SNAPSHOT_HEAD = struct({
+  snapshot: META.convert(MANIFEST.decode, MANIFEST.encode),
+  packs: struct({ through: u64, live: PACKS }),
+});
+const PART = repeated(bytes(u32, SNAPSHOT_BLOCK_BYTES), PART_BLOCKS);
+const BUNDLE = struct({ meta: META, bytes: rest });
+
+/** Contents are encoded as a list of pieces, so that the large ones are not copied. */
 export const encodeSegment = ({ batches, packs }: Segment): Uint8Array[] => [
-  encodePackList(packs),
-  ...batches.map(({ bytes }) => bytes),
+  PACKS.encode(packs),
+  ...batches.map((batch) => batch.bytes),
 ];
 
 export function decodeSegment(content: Uint8Array): Segment {
-  const reader = new ByteReader(content);
-  const packs = readPerPack(reader, () => reader.u64());
-  return { packs, batches: decodeBatches(reader.rest()) };
+  const { packs, batches } = SEGMENT.decode(content);
+  return { packs, batches: decodeBatches(batches) };
 }
 
-export function encodeSnapshotHead({ snapshot, packs }: SnapshotHead): Uint8Array[] {
-  const through = new ByteWriter(8);
-  through.u64(packs.through);
-  return [...withLength(encodeSnapshot(snapshot)), through.written(), encodePackList(packs.live)];
-}
+export const encodeSnapshotHead = (head: SnapshotHead): Uint8Array[] => [SNAPSHOT_HEAD.encode(head)];
+export const decodeSnapshotHead = (content: Uint8Array): SnapshotHead => SNAPSHOT_HEAD.decode(content);
 
-export function decodeSnapshotHead(content: Uint8Array): SnapshotHead {
-  const reader = new ByteReader(content);
-  const snapshot = decodeSnapshot(readWithLength(reader, MAX_META_BYTES));
-  const packs = { through: reader.u64(), live: readPerPack(reader, () => reader.u64()) };
-  reader.end();
-  return { snapshot, packs };
-}
+export const encodePart = (blocks: readonly Uint8Array[]): Uint8Array[] =>
+  blocks.flatMap((block) => [u32.encode(block.length), block]);
+export const decodePart = (content: Uint8Array, blocks: number): readonly Uint8Array[] =>
+  PART.refuse('a part with another number of blocks', ({ length }) => length !== blocks).decode(content);
 
-export const encodePart = (blocks: readonly Uint8Array[]): Uint8Array[] => blocks.flatMap(withLength);
-
-export function decodePart(content: Uint8Array, blocks: number): Uint8Array[] {
-  const reader = new ByteReader(content);
-  const found = Array.from({ length: blocks }, () => readWithLength(reader, SNAPSHOT_BLOCK_BYTES));
-  reader.end();
-  return found;
-}
-
-export const encodeStoredBundle = ({ meta, bytes }: StoredBundle): Uint8Array[] => [...withLength(meta), bytes];
-
-export function decodeStoredBundle(content: Uint8Array): StoredBundle {
-  const reader = new ByteReader(content);
-  return { meta: readWithLength(reader, MAX_META_BYTES), bytes: reader.rest() };
-}
-
-function encodePackList(ids: readonly number[]): Uint8Array {
-  if (ids.length > MAX_PACKS) throw badFrame('too many packs');
-  const writer = new ByteWriter(4 + 8 * ids.length);
-  writer.u32(ids.length);
-  for (const id of ids) writer.u64(id);
-  return writer.written();
-}
-
-function withLength(bytes: Uint8Array): Uint8Array[] {
-  const writer = new ByteWriter(4);
-  writer.u32(bytes.length);
-  return [writer.written(), bytes];
-}
-
-function readWithLength(reader: ByteReader, maxBytes: number): Uint8Array {
-  const length = reader.u32();
-  if (length > maxBytes) throw badFrame('a field beyond its limit');
-  return reader.raw(length);
-}
+export const encodeStoredBundle = (bundle: StoredBundle): Uint8Array[] => [META.encode(bundle.meta), bundle.bytes];
+export const decodeStoredBundle = (content: Uint8Array): StoredBundle => BUNDLE.decode(content);

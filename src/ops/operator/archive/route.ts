@@ -5,7 +5,7 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type EntryId, lastIndex } from '../../../core/types.ts';
-import { cutBatch } from '../../../wire/batch/cut.ts';
+import { cutBatch } from '../../../wire/batch/batch.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { Segment } from '../../archive/format/contents.ts';
 import { type SegmentName, type SnapshotName, snapshotKey } from '../../archive/format/names.ts';

@@ -21,7 +21,7 @@ import {
   type Piece,
   withProgress,
 } from '../../../wire/packs/pack.ts';
-import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
+import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import { createFile } from './directories.ts';
 
 const MAGIC = Buffer.from('SSNAPSHT');
@@ -60,7 +60,7 @@ async function* encode(
   { snapshot, blocks, bundle, packs = [] }: Backup,
   progress?: PackProgress,
 ): AsyncGenerator<Uint8Array, void> {
-  const manifest = encodeSnapshot(snapshot);
+  const manifest = MANIFEST.encode(snapshot);
   const head = Buffer.alloc(HEAD_BYTES);
   MAGIC.copy(head);
   head.writeUInt32LE(packs.length === 0 ? VERSION : VERSION_WITH_PACKS, 8);
@@ -165,7 +165,7 @@ async function readHead(file: Cursor) {
   if (crc32(described) !== checksum) throw damaged(path, 'a checksum does not match');
   try {
     const clusterId = head.toString('hex', 16, HEAD_BYTES);
-    return { clusterId, snapshot: decodeSnapshot(manifest), bundle, listed: lists.flatMap(decodeList) };
+    return { clusterId, snapshot: MANIFEST.decode(manifest), bundle, listed: lists.flatMap(decodeList) };
   } catch (cause) {
     if (!isScriptoriumError(cause)) throw cause;
     throw unsupported(path, 'was written by another version', cause); // the checksum has shown that it is undamaged
