@@ -1,8 +1,29 @@
 /** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
-import { onAbort } from '../../../service.ts';
-import type { LogRecord } from '../format/queries.ts';
-import type { FollowReads } from './follow-reads.ts';
+import { type LogService, onAbort } from '../../../service.ts';
+import { decodeChanges, encodeChangesQuery, NO_MARK } from '../format/changes.ts';
+import { decodePage, encodeRead, type LogRecord, type Page } from '../format/queries.ts';
+import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
 import type { Position } from './position.ts';
+
+const MAX_WAITING_READS = 128;
+
+/** For all followers of one client. The keys are the names of logs. */
+export function pollsOfLogs(service: LogService, deadlineMillis: number | undefined): LongPolls {
+  let mark = NO_MARK;
+  const changes: ChangeRequest = {
+    query: () => encodeChangesQuery({ prefix: '', mark, waitMillis: WAIT_MILLIS }),
+    changedKeys(answer) {
+      const heard = decodeChanges(answer);
+      mark = heard.mark;
+      return heard.logs;
+    },
+  };
+  return new LongPolls(service, changes, MAX_WAITING_READS, deadlineMillis);
+}
+
+/** The page at `position`, even if it is empty. */
+export const pageAt = async (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
+  decodePage(await reads.ask(encodeRead(position.query()), signal));
 
 /** Yields the records of the pages until `signal` is aborted. `pages` gets a signal of its own, which ends with this. */
 export async function* recordsUntil<Item>(
@@ -27,12 +48,19 @@ export async function* recordsUntil<Item>(
 }
 
 export async function* pagesOfLog(
-  reads: FollowReads,
+  reads: LongPolls,
   position: Position,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogRecord[], void> {
+  const poll: LongPoll<Page> = {
+    key: position.log,
+    query: (waitMillis) => encodeRead(position.query(waitMillis)),
+    decode: decodePage,
+    isIdle: (page) =>
+      page.end === position.from && page.id === position.id && !page.isClosed && position.gapBefore(page) === null,
+  };
   // The first read does not wait: until it has fixed the log's id and the first index, a gap could not be seen.
-  for (let page = await reads.page(position, signal); ; page = await reads.nextPage(position, signal)) {
+  for (let page = await pageAt(reads, position, signal); ; page = await reads.next(poll, signal)) {
     position.pass(page);
     yield page.records;
     if (page.isClosed && page.end === page.nextIndex) return;

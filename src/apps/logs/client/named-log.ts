@@ -8,7 +8,7 @@ import { decodeNames, decodeStatus, encodeStatus, type LogRecord, type LogStatus
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
-import type { FollowReads } from './follow-reads.ts';
+import type { LongPolls } from './long-polls.ts';
 import { MAX_LIMIT, Position } from './position.ts';
 import { pagesUpToEnd } from './read.ts';
 import type { Sender } from './sender.ts';
@@ -69,7 +69,7 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
 /** The way to the cluster that all logs of one client share. */
 export interface Access {
   readonly sender: Sender;
-  readonly follows: FollowReads;
+  readonly follows: LongPolls;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 

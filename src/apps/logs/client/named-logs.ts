@@ -3,8 +3,7 @@
 import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList } from '../format/queries.ts';
-import { recordsUntil } from './follow.ts';
-import { FollowReads } from './follow-reads.ts';
+import { pollsOfLogs, recordsUntil } from './follow.ts';
 import { type Access, NamedLog } from './named-log.ts';
 import {
   checkPrefixFollowOptions,
@@ -47,7 +46,11 @@ export class NamedLogs {
     checkArgument('service', service, SERVICE);
     checkOptions(options);
     const read: Access['read'] = (query, own) => service.read(query, { ...options, ...own });
-    this.#access = { sender: new Sender(service, options), follows: new FollowReads(service, options), read };
+    this.#access = {
+      sender: new Sender(service, options),
+      follows: pollsOfLogs(service, options.deadlineMillis),
+      read,
+    };
   }
 
   /**

@@ -1,9 +1,10 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
 import { optionsCheck, rules, type ScriptoriumError } from '../../../service.ts';
-import { NO_MARK } from '../format/changes.ts';
+import { decodeChanges, encodeChangesQuery, NO_MARK } from '../format/changes.ts';
 import { NAME, NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList, type LogRecord, type Page } from '../format/queries.ts';
-import { type FollowReads, WAIT_MILLIS } from './follow-reads.ts';
+import { pageAt } from './follow.ts';
+import { type LongPolls, WAIT_MILLIS } from './long-polls.ts';
 import { Position } from './position.ts';
 
 /** Where a record is. */
@@ -64,7 +65,7 @@ const checkRecordId = optionsCheck<RecordId>({
 });
 
 export class PrefixFollower {
-  readonly #reads: FollowReads;
+  readonly #reads: LongPolls;
   readonly #prefix: string;
   readonly #sinceMillis: number;
   readonly #onGap: PrefixFollowOptions['onGap'];
@@ -72,7 +73,7 @@ export class PrefixFollower {
   /** Logs that may have something new. One that has more than a page goes to the end, so none holds up the others. */
   #due = new Set<string>();
 
-  constructor(reads: FollowReads, { prefix = '', after = [], since = 0, onGap }: PrefixFollowOptions) {
+  constructor(reads: LongPolls, { prefix = '', after = [], since = 0, onGap }: PrefixFollowOptions) {
     this.#reads = reads;
     this.#prefix = prefix;
     this.#sinceMillis = Number(since);
@@ -87,7 +88,8 @@ export class PrefixFollower {
   async *pages(signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
     for (let mark = NO_MARK; ; ) {
       const waitMillis = this.#due.size === 0 ? WAIT_MILLIS : 0;
-      const changes = await this.#reads.changes({ prefix: this.#prefix, mark, waitMillis }, signal);
+      const query = encodeChangesQuery({ prefix: this.#prefix, mark, waitMillis });
+      const changes = decodeChanges(await this.#reads.read(query, waitMillis, signal));
       for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
       // A log that is made after the start must be read from its first record, not from the oldest that is left.
       yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
@@ -113,7 +115,7 @@ export class PrefixFollower {
       const positions = logs
         .slice(start, start + READ_AHEAD)
         .map((log) => this.#positions.get(log) ?? new Position(log, from, this.#sinceMillis));
-      const pages = await Promise.all(positions.map((position) => this.#reads.page(position, signal)));
+      const pages = await Promise.all(positions.map((position) => pageAt(this.#reads, position, signal)));
       for (const [at, position] of positions.entries()) yield this.#take(position, pages[at] as Page);
     }
   }

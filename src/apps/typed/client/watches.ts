@@ -3,9 +3,12 @@
  * answers and holds none. Watchers that wait for the same answer to change share one request.
  */
 import { type LogService, onAbort } from '../../../service.ts';
-import { asKey, NO_HASH, type WatchReply } from '../format/watch.ts';
+import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from '../../logs/client/long-polls.ts';
+import { ANY_CHANGE, asKey, decodeWatchReply, encodeWatchRequest, NO_HASH, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
-import { WatchReads } from './watch-reads.ts';
+
+/** A quarter of the queries that a link takes. */
+export const MAX_WAITING_READS = 1024;
 
 interface Reply extends WatchReply {
   /** Requests are numbered as they are sent: the one that this answers, and the last one before this came. */
@@ -25,13 +28,13 @@ interface Request {
 }
 
 export class Watches {
-  readonly #reads: WatchReads;
+  readonly #reads: LongPolls;
   /** By the hash that their watchers have, and the query. */
   readonly #requests = new Map<string, Request>();
   #lastSent = 0;
 
   constructor(service: LogService) {
-    this.#reads = new WatchReads(service);
+    this.#reads = new LongPolls(service, anyChange(), MAX_WAITING_READS);
   }
 
   /** Yields the present answer to `query`, and then each that differs from the one before, until `signal` is aborted. */
@@ -46,7 +49,7 @@ export class Watches {
     }
   }
 
-  /** Null if there is nothing to tell yet, or once `signal` is aborted. */
+  /** Null once `signal` is aborted. */
   #ask(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
     const key = knownHash + asKey(query);
     const { watchers, unwanted } = this.#requests.get(key) ?? this.#start(key, query, knownHash);
@@ -79,9 +82,31 @@ export class Watches {
     return request;
   }
 
-  async #send(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
+  async #send(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply> {
     const request = ++this.#lastSent;
-    const reply = await this.#reads.next(query, knownHash, signal);
-    return reply === null ? null : { ...reply, request, lastSent: this.#lastSent };
+    const poll: LongPoll<WatchReply> = {
+      key: '',
+      query: (waitMillis) => encodeWatchRequest({ waitMillis, knownHash, query }),
+      decode: decodeWatchReply,
+      isIdle: ({ hash }) => hash === knownHash,
+    };
+    const reply =
+      knownHash === NO_HASH
+        ? poll.decode(await this.#reads.ask(poll.query(0), signal))
+        : await this.#reads.next(poll, signal);
+    return { ...reply, request, lastSent: this.#lastSent };
   }
+}
+
+/** A worker cannot tell which queries a change concerns, so all are asked again. */
+function anyChange(): ChangeRequest {
+  let knownHash = NO_HASH;
+  return {
+    query: () => encodeWatchRequest({ waitMillis: WAIT_MILLIS, knownHash, query: ANY_CHANGE }),
+    changedKeys(answer) {
+      const before = knownHash;
+      knownHash = decodeWatchReply(answer).hash;
+      return knownHash === before ? [] : null;
+    },
+  };
 }

@@ -1,7 +1,7 @@
 /** Watched queries, without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_WAITING_READS } from '../../../../src/apps/typed/client/watch-reads.ts';
+import { MAX_WAITING_READS } from '../../../../src/apps/typed/client/watches.ts';
 import { localShop } from './local-shop.ts';
 
 const idle = (): Promise<void> => new Promise(setImmediate);
