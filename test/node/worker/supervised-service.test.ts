@@ -1,0 +1,157 @@
+/** Services that throw, reject or hang, and the commands that services hold back, in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { Admission } from '../../../src/node/worker/proposals/admission.ts';
+import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
+import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
+import { ScriptoriumError, type ServiceFactory, silentLogger, type WorkerContext } from '../../../src/service.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+
+const BYTE = Uint8Array.of(1);
+const throws = (): never => assert.fail('broken');
+const rejects = async (): Promise<never> => throws();
+const hangs = (): Promise<never> => new Promise(() => {});
+
+function supervise(factory: (worker: WorkerContext) => unknown) {
+  const clock = new ManualClock();
+  const world = { leads: true };
+  const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
+  const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as WorkerContext;
+  const service = new SupervisedService('own', factory as ServiceFactory, { clock, log: silentLogger, contextOf });
+  service.isRequired = true;
+  service.start();
+  const pass = async (millis: number): Promise<void> => {
+    clock.advance(millis);
+    await turn();
+  };
+  const read = async () => await service.read(BYTE, { timeoutMillis: 1000 });
+  const fault = (): string => service.status()?.findings?.find(({ code }) => code === 'failed-service')?.detail ?? '';
+  return { service, world, pass, read, fault };
+}
+
+for (const fails of [throws, rejects])
+  for (const hook of ['its factory', 'applied', 'changed', 'admit'])
+    test(`if ${hook} ${fails.name}, the service answers nothing until it is made again, with the last report`, async () => {
+      const signals: AbortSignal[] = [];
+      const reports: unknown[] = [];
+      const { service, pass, read, fault } = supervise(({ signal }) => {
+        const sound = { read: async () => BYTE, applied: (report: unknown) => reports.push(report) };
+        if (signals.push(signal) > 1) return sound;
+        return hook === 'its factory' ? fails() : { read: sound.read, [hook]: fails, stop: fails };
+      });
+      service.applied('last');
+      assert.equal(service.admit(1), null);
+      await pass(0);
+      await assert.rejects(read(), { code: 'NO_LEADER', retriable: true, message: /service own/ });
+      assert.match(fault(), new RegExp(`^${hook}: `));
+      await pass(1000);
+      assert.deepEqual([await read(), reports, signals.map(({ aborted }) => aborted)], [BYTE, ['last'], [true, false]]);
+      await pass(60_000);
+      assert.equal(fault(), '');
+    });
+
+test('a query that is open when its service fails gets no answer from it', async () => {
+  const { service, read } = supervise(() => ({ read: () => turn(BYTE), applied: throws }));
+  const open = read();
+  service.applied(1);
+  await assert.rejects(open, { code: 'NO_LEADER' });
+});
+
+test('a read that throws, rejects, hangs or gives no bytes fails that query, and shows', async () => {
+  for (const fails of [throws, rejects, hangs, async () => 'text', () => Promise.reject(Object.create(null))]) {
+    const { pass, read, fault } = supervise(() => ({ read: fails }));
+    const refused = assert.rejects(read(), { code: 'COMMAND_FAILED', outcome: 'not-executed' });
+    await pass(0);
+    await pass(31_000);
+    await refused;
+    assert.match(fault(), /^read: /);
+  }
+});
+
+test('a refusal, or an answer beyond a frame, is no fault of the service', async () => {
+  const answers = {
+    BAD_FRAME: () => Promise.reject(new ScriptoriumError('BAD_FRAME', 'no query')),
+    TOO_LARGE: async () => new Uint8Array(2 ** 23),
+  };
+  for (const [code, answer] of Object.entries(answers)) {
+    const { read, fault } = supervise(() => ({ read: answer }));
+    await assert.rejects(read(), { code });
+    assert.equal(fault(), '');
+  }
+});
+
+test('only a leader is woken: once if that succeeds, again if it fails, and never twice at a time', async () => {
+  for (const [wake, expected, shown] of [
+    [async () => {}, 1, ''],
+    [rejects, 3, 'wake: broken'],
+    [throws, 3, 'wake: broken'],
+    [hangs, 1, 'wake: it does not end'],
+  ] as const) {
+    let calls = 0;
+    const { service, world, pass, fault } = supervise(({ wakeAt }) => {
+      wakeAt(100);
+      return { wake: () => ++calls && wake() };
+    });
+    world.leads = false;
+    await pass(200);
+    assert.equal(calls, 0);
+    world.leads = true;
+    service.changed();
+    for (const millis of [0, 249, 1, 30_000]) await pass(millis);
+    assert.deepEqual([calls, fault()], [expected, shown]);
+  }
+});
+
+test('a status or metrics that would break their readers are left out', () => {
+  const shapes = [{ figures: { big: 1n } }, { findings: [null] }, { lines: ['x'.repeat(2 ** 20)] }, [{ name: 'm' }]];
+  for (const fails of [throws, rejects, ...shapes.map((shape) => () => shape)])
+    for (const hook of ['status', 'metrics']) {
+      const { service, fault } = supervise(() => ({ [hook]: fails }));
+      assert.deepEqual([service.metrics(), Object.keys(service.status() ?? {})], [[], ['findings']]);
+      assert.match(fault(), new RegExp(`^${hook}: `));
+    }
+});
+
+test('no service keeps its worker from stopping', async () => {
+  for (const fails of [throws, rejects, hangs])
+    for (const hook of ['flush', 'stop'] as const) {
+      const { service, pass, fault } = supervise(() => ({ [hook]: fails }));
+      await Promise.all([service[hook](), pass(5000)]);
+      assert.match(fault(), new RegExp(`^${hook}: `));
+    }
+});
+
+test('commands that are held go on in their order, or are refused as not executed', () => {
+  const clock = new ManualClock();
+  const events: string[] = [];
+  let [admitted, allowed] = [0, 0];
+  const admission = new Admission({
+    clock,
+    outcomes: new Outcomes(),
+    admit: () => (admitted < allowed ? null : 'full'),
+    propose: (proposal) => proposal.settle({ kind: 'applied', firstIndex: ++admitted, results: BYTE }),
+  });
+  const propose = (name: string, timeoutMillis = 900, bytes = 60): void =>
+    admission.propose({
+      count: 0,
+      bytes,
+      evenIfFull: false,
+      timeoutMillis,
+      write() {},
+      settle: (end) => events.push(end.kind === 'failed' ? `${name} ${end.error.outcome}` : name),
+    });
+  propose('a');
+  propose('b', 10);
+  propose('huge', 900, 2 ** 25);
+  propose('c');
+  clock.advance(20);
+  allowed = 2;
+  propose('d');
+  admission.resume();
+  assert.deepEqual(events.splice(0), ['huge not-executed', 'b not-executed', 'a', 'c']);
+  allowed = 4;
+  admission.resume();
+  propose('e');
+  assert.deepEqual([events, clock.pending], [['d', 'e'], []]);
+});
