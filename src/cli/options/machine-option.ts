@@ -1,7 +1,6 @@
 /** The option `--machine`: a file with a state machine, or the name of one that comes with this program. */
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import { NAMED_LOGS } from '../../apps/logs/module.ts';
 import { badOption, filePath } from './options.ts';
 
 /** The name by which programs import what belongs to the state machine. */
@@ -17,9 +16,9 @@ export const machineOption = filePath({
   defaultValue: undefined,
 });
 
-/** Throws BAD_OPTION if there is no such file. */
-export function machineAt(option: string, given: string): MachineModule {
-  if (given === NAMED_LOGS_PACKAGE) return NAMED_LOGS;
+/** Rejects with BAD_OPTION if there is no such file. */
+export async function machineAt(option: string, given: string): Promise<MachineModule> {
+  if (given === NAMED_LOGS_PACKAGE) return (await import('../../apps/logs/module.ts')).NAMED_LOGS;
   if (!existsSync(given)) throw badOption(`${option}: there is no file ${given}`);
   return { module: pathToFileURL(given) };
 }

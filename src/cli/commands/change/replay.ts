@@ -66,8 +66,8 @@ export const replay = defineCommand({
       throw badOption('either --dir or --cluster or --from is needed');
     if (settings.until !== undefined && from === undefined) throw badOption('--until goes with --from');
     const modules = [
-      machineAt('--machine', machine),
-      baseline === undefined ? null : machineAt('--baseline', baseline),
+      await machineAt('--machine', machine),
+      baseline === undefined ? null : await machineAt('--baseline', baseline),
     ] as const;
     const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
     const found = await withHistory(settings, use);

@@ -1,9 +1,8 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
 
 import { dirname, join } from 'node:path';
-import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
-import { type RespServer, startRespServer } from '../../../apps/kv/server.ts';
-import { type StreamsServer, startStreamsServer } from '../../../apps/streams/server.ts';
+import type { RespServer } from '../../../apps/kv/server.ts';
+import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
 import { splitAddress } from '../../../net/address.ts';
@@ -186,7 +185,9 @@ export const worker = defineCommand({
     if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
     const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
     const stateMachine =
-      machine === undefined ? KEY_VALUE_STORE : { ...machineAt('--machine', machine), ...factoryArgument };
+      machine === undefined
+        ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
+        : { ...(await machineAt('--machine', machine)), ...factoryArgument };
     const log = createLogger(`worker ${id}`, settings.logLevel);
     const start =
       peers && byPeers
@@ -253,10 +254,13 @@ export const worker = defineCommand({
       await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
     };
     if (resp !== undefined && engine === null)
-      redis = await orStop(startRespServer({ ...splitAddress(resp), security, worker: node }), stop);
+      redis = await orStop(
+        (await import('../../../apps/kv/server.ts')).startRespServer({ ...splitAddress(resp), security, worker: node }),
+        stop,
+      );
     if (http !== undefined)
       streams = await orStop(
-        startStreamsServer({
+        (await import('../../../apps/streams/server.ts')).startStreamsServer({
           ...splitAddress(http),
           security,
           tokens: settings.httpTokens,
