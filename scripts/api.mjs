@@ -66,6 +66,8 @@ function* missingTags(items) {
       const name = `${item.name}.${member.name ?? 'constructor'}`;
       if (/(Options|Limits)$/.test(item.name) && member.isOptional) yield* lacking(member, name, ['@defaultValue']);
       if (!['Method', 'Constructor'].includes(member.kind) || member.name === '[Symbol.asyncDispose]') continue;
+      // One example may stand for a whole class of small methods.
+      if (lacking(item, name, CALL).length === 0) continue;
       // An editor shows the docstring of the interface for a method that has none of its own.
       const inherited = implementedBy(item).flatMap(({ members }) => members);
       const documented = member.docComment ? member : inherited.find((other) => other.name === member.name);

@@ -13,10 +13,11 @@ export { chooseUws, type TransportChoice } from './net/links/transport/select.ts
 export { listenOn, type Uws } from './net/links/transport/uws-port.ts';
 export { checkHost } from './net/listen.ts';
 export { openPort, type Port, type PortOptions } from './net/port.ts';
-export { readRequests, watchForStalls } from './net/request-reader.ts';
+export { type RequestHandlers, readRequests, watchForStalls } from './net/request-reader.ts';
 export { LOOPBACK_ONLY, type Security } from './net/security.ts';
-export type { CertifiedName } from './net/tls/certified-name.ts';
-export type { Credentials } from './net/tls/credentials.ts';
+export type { CertifiedName, CertifiedRole } from './net/tls/certified-name.ts';
+export type { CertificateFiles, Chain, Credentials } from './net/tls/credentials.ts';
+export type { LogService } from './node/client/log-service.ts';
 // The code of a state machine, as a worker bundles and loads it
 export { asCommonJs, bundleModule } from './node/machine/bundle.ts';
 export { type Bundle, HOST_REQUIRE, type NativePackage, type Program } from './node/machine/code.ts';

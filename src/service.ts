@@ -46,7 +46,7 @@ export {
 export type { WorkerStatus } from './net/status/status.ts';
 export { Batcher, type BatcherOptions } from './node/client/batcher.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
-export { CALL_RULES, checkCallOptions, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
+export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
 export type { MachineRuntime } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export { Entry } from './node/machine/entry.ts';

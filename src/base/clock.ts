@@ -23,6 +23,7 @@ export const idleClock: Pick<Clock, 'now' | 'setTimer'> = {
   },
 };
 
+/** The clocks and timers of this process. A state machine must not use them. */
 export const systemClock: Clock = {
   now: bootMillis,
   wallMillis: () => Date.now(),
@@ -57,5 +58,10 @@ export function setStallAwareTimeout(
   return () => cancel();
 }
 
+/**
+ * Resolves after so many milliseconds.
+ * @example await pause(50);
+ * @throws Never.
+ */
 export const pause = (millis: number): Promise<void> =>
   new Promise((resolve) => void systemClock.setTimer(millis, resolve));

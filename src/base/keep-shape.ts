@@ -4,6 +4,11 @@
  */
 const kept: object[] = [];
 
+/**
+ * Keeps one instance of a class of short-lived objects for ever, so that V8 keeps the code that it has optimized for them.
+ * @example keepShape(new Entry(0, 0, 0));
+ * @throws Never.
+ */
 export function keepShape(instance: object): void {
   kept.push(instance);
 }

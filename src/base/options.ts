@@ -6,6 +6,7 @@
 import { inspect } from 'node:util';
 import { ScriptoriumError } from './errors.ts';
 
+/** Which values an option or an argument may have. */
 export interface Rule {
   /** Completes the sentence "give …". */
   readonly expected: string;
@@ -60,11 +61,17 @@ export const TIME = rule('a Date, or whole milliseconds since 1970', (value) => 
   return Number.isSafeInteger(millis) && (millis as number) >= 0;
 });
 
-/**
- * Rules for `optionsCheck` and `checkArgument`. Those in capitals are ready, and the others make one: `integer(min, max)`,
- * `matching(expected, pattern)`, `withMethods(expected, ...names)`, `nested(check)`, `rule(expected, accepts)`, `required(rule)`.
- */
-export const rules = {
+/** Rules for `optionsCheck` and `checkArgument`, and functions that make one. `expected` completes the sentence "give …". */
+export const rules: Readonly<
+  Record<'ANYTHING' | 'BOOLEAN' | 'FUNCTION' | 'INDEX' | 'LOGGER' | 'SIGNAL' | 'TEXT' | 'TIME', Rule>
+> & {
+  integer(min: number, max?: number): Rule;
+  matching(expected: string, pattern: RegExp): Rule;
+  nested(inner: OptionsCheck): Rule;
+  required(optional: Rule): Rule;
+  rule(expected: string, accepts: (value: unknown) => boolean): Rule;
+  withMethods(expected: string, ...methods: readonly string[]): Rule;
+} = {
   ANYTHING,
   BOOLEAN,
   FUNCTION,
@@ -89,13 +96,21 @@ function malformed(name: string, value: unknown, { expected }: Rule): Scriptoriu
   return badOption(name, `${value === undefined ? 'it is missing' : `${shown} is not allowed`}; give ${expected}`);
 }
 
-/** Throws BAD_OPTION unless the argument `name` follows the rule. */
+/**
+ * Checks that the argument `name` follows the rule.
+ * @example checkArgument('count', 5, rules.integer(1, 100));
+ * @throws BAD_OPTION, with what to give instead.
+ */
 export function checkArgument(name: string, value: unknown, wanted: Rule): void {
   if (!wanted.accepts(value)) throw malformed(name, value, wanted);
   wanted.inner?.(value, name);
 }
 
-/** Makes the check of one kind of options. An option that is `undefined` counts as not given. */
+/**
+ * Makes the check of one kind of options. An option that is `undefined` counts as not given.
+ * @example const check = optionsCheck<{ limit?: number }>({ limit: rules.integer(1) });
+ * @throws Never; the check throws BAD_OPTION.
+ */
 export function optionsCheck<Options>(byName: Rules<Options>): OptionsCheck {
   const known = new Map(Object.entries<Rule>(byName));
   const needed = [...known].filter(([, { isRequired }]) => isRequired);
@@ -132,7 +147,11 @@ function distance(left: string, right: string): number {
   return previous[right.length]!;
 }
 
-/** Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near. */
+/**
+ * Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near.
+ * @example const hint = nearest('limt', ['limit']); // ' (nearest: limit)'
+ * @throws Never.
+ */
 export function nearest(name: string, known: readonly string[]): string {
   const ranked = known
     .map((candidate) => ({ candidate, edits: distance(name, candidate) }))

@@ -1,8 +1,18 @@
 /** Formats the address of a node, and recognises hosts with a meaning of their own. */
 import { isIPv4 } from 'node:net';
 
+/**
+ * `host:port`, with brackets around an IPv6 address.
+ * @example addressOf('::1', 80); // '[::1]:80'
+ * @throws Never.
+ */
 export const addressOf = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
+/**
+ * Whether only this machine can reach a server that listens there.
+ * @example isLoopback('127.0.0.1'); // true
+ * @throws Never.
+ */
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 

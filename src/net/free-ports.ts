@@ -47,7 +47,11 @@ export async function reservePortBlock(): Promise<number> {
 
 const unused: number[] = [];
 
-/** `count` reserved ports that were never given out before. */
+/**
+ * For tests: `count` free ports of 127.0.0.1, which no other caller gets while this process runs.
+ * @example const [port] = await freePorts(1);
+ * @throws An Error if no block of 100 ports is free.
+ */
 export async function freePorts(count: number): Promise<number[]> {
   while (unused.length < count) unused.push(...blockAt(await reservePortBlock()));
   return unused.splice(0, count);

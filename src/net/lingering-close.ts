@@ -26,6 +26,8 @@ export function endGently(socket: Socket): void {
 /**
  * For a server that stops: resolves when all `sockets` are closed. Whoever serves one ends it after its last reply. It is closed
  * when that is sent and its client is silent, because a pool may keep an ended connection for ever; at the latest after 10 s.
+ * @example await allClosed([socket]);
+ * @throws Never.
  */
 export async function allClosed(sockets: Iterable<Socket>): Promise<void> {
   const open = [...sockets].filter((socket) => !socket.destroyed);

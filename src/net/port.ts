@@ -17,9 +17,15 @@ export interface PortOptions {
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
   readonly security: Security;
-  /** Whether a caller without a certificate is accepted over TLS. */
+  /**
+   * Whether a caller without a certificate is accepted over TLS.
+   * @defaultValue false
+   */
   readonly isOpen?: boolean;
-  /** Whether the certificate of a scribe counts here. It must not open the state to whoever has a scribe's host. */
+  /**
+   * Whether the certificate of a scribe counts here. It must not open the state to whoever has a scribe's host.
+   * @defaultValue false
+   */
   readonly admitsScribes?: boolean;
   /** Maximum number of connections. Those that are not known yet make room for new ones. */
   readonly capacity: number;
@@ -27,15 +33,23 @@ export interface PortOptions {
   readonly hasLoginTimeout: boolean;
   /** Called for each connection. `name`: whom its certificate names, or null if it has none. */
   connected(socket: Socket, name: CertifiedName | null): void;
-  /** Called instead of closing a connection for which there is no place, if connections are plain. */
+  /**
+   * Called instead of closing a connection for which there is no place, if connections are plain.
+   * @defaultValue none
+   */
   full?(socket: Socket): void;
-  /** Called when a TLS handshake has failed, or has succeeded with an unfit certificate. Default: the reason is logged. */
+  /**
+   * Called when a TLS handshake has failed, or has succeeded with an unfit certificate.
+   * @defaultValue the reason is logged
+   */
   refused?(remote: string, error: ScriptoriumError): void;
   /**
    * What to say to a caller without a fit certificate, also to one without TLS, so that it does not take this server for
-   * absent. Nothing that such a caller sends is read. Default: its connection is closed without a word.
+   * absent. Nothing that such a caller sends is read.
+   * @defaultValue its connection is closed without a word
    */
   refusal?(reason: string): string;
+  /** @defaultValue none: nothing is logged */
   readonly log?: Logger;
 }
 
@@ -59,7 +73,13 @@ const TLS_HANDSHAKE = 0x16;
 /** These say that somebody went away during the handshake, such as a program that probes ports. */
 const LEFT: readonly (string | undefined)[] = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'];
 
-/** Rejects with PORT_IN_USE or BAD_OPTION. */
+/**
+ * Listens for a limited number of TCP connections, with mutual TLS if `security` has credentials.
+ * @example
+ *   const place = { host: '127.0.0.1', port: 0, security: worker.security };
+ *   await openPort({ ...place, capacity: 100, hasLoginTimeout: false, connected: (socket) => socket.end('hello') });
+ * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
+ */
 export async function openPort(options: PortOptions): Promise<Port> {
   const { host, capacity, hasLoginTimeout, security } = options;
   const limiter = socketLimiter({ capacity, hasLoginTimeout });

@@ -5,7 +5,11 @@ import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 
-/** Writes a little-endian u32 that lies within `bytes`. */
+/**
+ * Writes a little-endian u32 that lies within `bytes`.
+ * @example putU32(new Uint8Array(4), 0, 42);
+ * @throws Never.
+ */
 export function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -13,7 +17,11 @@ export function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset + 3] = value >>> 24;
 }
 
-/** Writes a little-endian u64 that lies within `bytes`. Throws a RangeError beyond 2^53 - 1. */
+/**
+ * Writes a little-endian u64 that lies within `bytes`.
+ * @example putU64(new Uint8Array(8), 0, 42);
+ * @throws RangeError beyond 2^53 - 1.
+ */
 export function putU64(bytes: Uint8Array, offset: number, value: number): void {
   putU32(bytes, offset, within(value, Number.MAX_SAFE_INTEGER) >>> 0);
   putU32(bytes, offset + 4, value < TWO_32 ? 0 : Math.floor(value / TWO_32));
@@ -22,6 +30,11 @@ export function putU64(bytes: Uint8Array, offset: number, value: number): void {
 /** The last id that was written. Message after message names the same leader, so it is converted once. */
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
+/**
+ * Writes the fields that a `ByteReader` reads, into a buffer that grows as needed.
+ * @example const writer = new ByteWriter(8); writer.u64(42); await client.propose(writer.written());
+ * @throws RangeError for a value that does not fit its field.
+ */
 export class ByteWriter {
   #bytes: Buffer;
   #length = 0;

@@ -6,12 +6,17 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import * as hosting from '../../src/hosting.ts';
+import * as main from '../../src/index.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
+import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
 import { compile, programsIn, runProgram } from './document-programs.ts';
 import { temporary } from './program.ts';
 
 const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
+
+const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name) => !(name in main));
 
 /** What the examples in docstrings take for granted. */
 const GIVEN = `
@@ -20,6 +25,9 @@ import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveA
 import { serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
+import { ${namesOnlyIn(service)} } from 'scriptorium/service';
+import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
+declare const socket: import('node:net').Socket;
 declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
@@ -38,7 +46,7 @@ declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, ob
 
 function docstringExamples(ofTyped: boolean): string {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
-    (it) => it.endsWith('.ts') && /^(typed|testing)\b/.test(it) === ofTyped,
+    (it) => it.endsWith('.ts') && /^apps\/(typed|testing)\b/.test(it) === ofTyped,
   );
   const examples = files
     .flatMap((file) => [...readFileSync(join(ROOT, 'src', file), 'utf8').matchAll(/\* @example(.*?)\*(?: @|\/)/gs)])

@@ -47,7 +47,7 @@ export interface CertificateFiles {
 // What the certificates between a holder and its root allow. A certificate works only while all of them do.
 
 /** The holder's certificate, then each one's issuer. */
-type Chain = readonly X509Certificate[];
+export type Chain = readonly X509Certificate[];
 
 const MAX_LENGTH = 10;
 const PURPOSES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' } as const;
@@ -131,6 +131,11 @@ interface Guarded {
   endsMillis: number;
 }
 
+/**
+ * A server's key and certificates, and the authorities that it trusts. They follow their files.
+ * @example worker.security.credentials?.onChange(() => console.log('renewed'));
+ * @throws BAD_CERTIFICATE from the methods that load or check one.
+ */
 export class Credentials {
   readonly directory: string;
   readonly #log: Logger;

@@ -79,6 +79,7 @@ export interface LogService {
 export const DEFAULT_DEADLINE_MILLIS = 5_000;
 const MAX_DEADLINE_MILLIS = 600_000;
 
+/** The rules of `CallOptions`, for options that extend them. */
 export const CALL_RULES: Rules<CallOptions> = {
   deadlineMillis: rule(
     `a number of milliseconds, 1 to ${MAX_DEADLINE_MILLIS}`,

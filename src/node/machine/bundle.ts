@@ -16,8 +16,10 @@ import { nativePackageAt } from './programs/native-packages.ts';
 const EXTERNAL = 'external';
 
 /**
- * Rejects with STATE_MACHINE_FAILED if a file is missing or has an error; the message says where. `onPath` hears of each
- * file before it is read, and of each that a relative import may mean, even if it is missing.
+ * Bundles a state machine's module as a worker does. `onPath` hears of each file before it is read, and of each that a
+ * relative import may mean, even if it is missing.
+ * @example const { hash } = await bundleModule(new URL('./machine.js', import.meta.url));
+ * @throws STATE_MACHINE_FAILED if a file is missing or has an error; the message says where.
  */
 export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
   const esbuild = privateEsbuild();
@@ -46,7 +48,11 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
   }
 }
 
-/** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
+/**
+ * A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level.
+ * @example const body = await asCommonJs(await bundleModule(new URL('./machine.js', import.meta.url)));
+ * @throws Never.
+ */
 export async function asCommonJs({ text }: Bundle): Promise<string | null> {
   const esbuild = privateEsbuild();
   try {

@@ -3,6 +3,11 @@ import type { EntryContext } from './contract.ts';
 
 const TWO_32 = 2 ** 32;
 
+/**
+ * The `EntryContext` that a worker gives to `apply` for this index, term and timestamp, with the same random numbers.
+ * @example const context = new Entry(1, 1, Date.UTC(2030, 0, 1));
+ * @throws Never.
+ */
 export class Entry implements EntryContext {
   readonly index: number;
   readonly term: number;

@@ -16,6 +16,7 @@ const HEADER_BYTES = 5;
 const INDEX_BYTES = 8;
 /** Up to this size, a loop copies faster than a call of `set`. */
 const SHORT_BYTES = 16;
+/** The message of an error that a state machine throws is cut to this length. */
 export const MAX_ERROR_CHARACTERS = 1024;
 
 export class ResultWriter {
@@ -139,7 +140,11 @@ function describeWrong(result: unknown): string {
     : 'something that is not a Uint8Array';
 }
 
-/** Returns the text of a thrown value. State machines may throw any value, not only an Error. */
+/**
+ * Returns the text of a thrown value. State machines may throw any value, not only an Error.
+ * @example console.log(textOf(error));
+ * @throws Never.
+ */
 export function textOf(thrown: unknown): string {
   try {
     return thrown instanceof Error ? String(thrown.message) : String(thrown);

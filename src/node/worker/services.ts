@@ -64,7 +64,7 @@ export class Services {
   applied(reports: Reports): void {
     for (const service of this.#running)
       if (typeof reports !== 'string') service.applied(reports?.[service.name]);
-      else if (service.isRequired) service.restart("the state machine's report", reports);
+      else if (service.isRequired) service.missedReport(reports);
       else service.applied(undefined);
   }
 
@@ -115,7 +115,9 @@ export class Services {
 
   /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
   #coldTier(): ColdTier | null {
-    for (const { hooks } of this.#running) if (hooks?.coldTier !== undefined) return hooks.coldTier();
+    let tier: ColdTier | null | undefined;
+    this.#lastWith('coldTier')?.tell('coldTier', (hooks) => (tier = hooks.coldTier?.()));
+    if (tier !== undefined) return tier;
     const { archive, coldThrough = 0 } = this.#worker.driver.core.configuration.configuration;
     if (archive === undefined) return null;
     const refuse = () =>
@@ -126,10 +128,14 @@ export class Services {
   async #livePacks(index: Index, codeSince: Index): Promise<PackCatalog | null> {
     const { driver, thread } = this.#worker;
     if (thread !== null && driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
-    for (const { hooks } of this.#running) if (hooks?.livePacks !== undefined) return await hooks.livePacks(index);
     const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
     if (down !== undefined) throw down.unavailable;
-    return null;
+    return (await this.#lastWith('livePacks')?.hooks?.livePacks?.(index)) ?? null;
+  }
+
+  /** The built-in services come last, so a user's cannot hide their packs. */
+  #lastWith(hook: 'coldTier' | 'livePacks'): SupervisedService | undefined {
+    return this.#running.findLast(({ hooks }) => hooks?.[hook] !== undefined);
   }
 
   #readApplied(query: Uint8Array, index: Index): Promise<Uint8Array> {

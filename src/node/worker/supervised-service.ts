@@ -102,13 +102,19 @@ export class SupervisedService {
     else
       preload(source).then(
         () => this.start(),
-        (error: unknown) => this.restart('loading', error),
+        (error: unknown) => this.#restart('loading', error),
       );
   }
 
   applied(report: unknown): void {
     this.#report = report;
     this.tell('applied', (hooks) => hooks.applied?.(report));
+  }
+
+  /** The last report is outdated now, so the next instance must not get it. */
+  missedReport(why: string): void {
+    this.#report = undefined;
+    this.#restart("the state machine's report", why);
   }
 
   changed(): void {
@@ -122,9 +128,9 @@ export class SupervisedService {
     if (instance === null) return;
     try {
       const result = call(instance.hooks);
-      if (result instanceof Promise) result.catch((error) => instance === this.#instance && this.restart(hook, error));
+      if (result instanceof Promise) result.catch((error) => instance === this.#instance && this.#restart(hook, error));
     } catch (error) {
-      this.restart(hook, error);
+      this.#restart(hook, error);
     }
   }
 
@@ -134,7 +140,7 @@ export class SupervisedService {
       if (why === null || typeof why === 'string') return why;
       throw new TypeError('it must return a string or null');
     } catch (error) {
-      this.restart('admit', error);
+      this.#restart('admit', error);
       return null;
     }
   }
@@ -203,8 +209,7 @@ export class SupervisedService {
     this.changed();
   }
 
-  /** For a service that has missed something. */
-  restart(hook: string, error: unknown): void {
+  #restart(hook: string, error: unknown): void {
     if (this.#isStopped) return;
     this.#noteFault(hook, error);
     void this.#end();
@@ -232,7 +237,7 @@ export class SupervisedService {
     await new Promise((resolve, reject) => {
       cancel = this.#parts.clock.setTimer(STOP_MILLIS, () => reject('it does not end'));
       Promise.resolve(hooks?.[hook]?.()).then(resolve, reject);
-    }).catch((error: unknown) => this.#noteFault(hook, error));
+    }).catch((error: unknown) => this.#recentFault ?? this.#noteFault(hook, error)); // an earlier fault is the cause
     cancel();
   }
 

@@ -3,7 +3,6 @@ import {
   CALL_RULES,
   type CallOptions,
   checkArgument,
-  checkCallOptions,
   type LogService,
   onAbort,
   optionsCheck,
@@ -82,6 +81,7 @@ export interface MachineClient<Of extends MachineType> {
 const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = rules.matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 const NO_OPTIONS = {};
+const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
 const checkWatchOptions = optionsCheck<WatchOptions>({ signal: rules.SIGNAL });
 const checkCommandOptions = optionsCheck<CommandOptions>({
   ...CALL_RULES,

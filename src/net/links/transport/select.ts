@@ -38,8 +38,9 @@ export async function selectTransport(choice: TransportChoice, security: Securit
 }
 
 /**
- * For other ports than that of links: the library, or null if Node is to serve. Rejects with BAD_OPTION if `uws` is chosen
- * and does not load.
+ * Loads uWebSockets.js for a port. Null if Node.js is to serve instead.
+ * @example const uws = await chooseUws('auto');
+ * @throws BAD_OPTION if `choice` is `uws` and the library does not load.
  */
 export async function chooseUws(choice: TransportChoice): Promise<Uws | null> {
   const library = choice === 'ws' ? null : await tryUws(choice);

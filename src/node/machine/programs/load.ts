@@ -11,7 +11,12 @@ const ownRequire = createRequire(import.meta.url);
 const locators = new Map<string, (line: number, column: number) => string | null>();
 let loads = 0;
 
-/** Returns the default export, of a new instance of the module. `home`: URL of the module that the worker was started with. */
+/**
+ * Returns the default export of a new instance of a bundle. It replaces globals, so call it in a thread of its own.
+ * `home`: URL of the module, from where native packages are looked for.
+ * @example const home = new URL('./machine.js', import.meta.url); await loadProgram(await bundleModule(home), home.href);
+ * @throws What the module's top level throws.
+ */
 export async function loadProgram(program: Program, home: string): Promise<unknown> {
   if ('module' in program) return (await import(program.module)).default;
   const path = fileURLToPath(home);
