@@ -2,7 +2,7 @@
 
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { checkArgument, integer } from '../../base/options.ts';
+import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore } from '../../net/rpc/packs.ts';
@@ -18,6 +18,7 @@ import { HistoryOnScribes } from './stored-history.ts';
 import { SupervisedService, type Supervision } from './supervised-service.ts';
 
 const LOCAL_READ_MILLIS = 10_000;
+const FINITE = rule('a finite number', Number.isFinite);
 
 export class Services {
   /** Commands pass it on their way to the log. */
@@ -95,7 +96,9 @@ export class Services {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#running.map((service) => service.stop()));
+    const stopping = this.#running.map((service) => service.stop());
+    this.admission.resume(); // the driver, which stops next, answers what was held
+    await Promise.all(stopping);
   }
 
   /** A worker that does not lead holds nothing back, so that clients hear at once where the leader is. */
@@ -141,6 +144,7 @@ export class Services {
   #readApplied(query: Uint8Array, index: Index): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       checkQuery(query);
+      checkArgument('index', index, FINITE);
       this.#worker.driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject });
     });
   }
@@ -151,6 +155,7 @@ export class Services {
     const read: WorkerContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
         checkQuery(query);
+        checkArgument('timeoutMillis', timeoutMillis, FINITE);
         driver.read(query, timeoutMillis, { resolve, reject });
       });
     const scribes = this.#worker.peers.watchStatus([]);
@@ -178,7 +183,7 @@ export class Services {
       read,
       barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
       readApplied: (query, index = 0) => this.#readApplied(query, index),
-      resumeWrites: () => this.admission.resume(),
+      resumeWrites: () => this.admission.resumeSoon(),
       scribeStatuses: async () => {
         scribes.learn(driver.core.configuration.id.index, configuration());
         await scribes.poll();

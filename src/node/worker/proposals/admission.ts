@@ -31,7 +31,7 @@ export class Admission {
   #heldBytes = 0;
   /** Why the first of them waits. */
   #why: string | null = null;
-  #isResuming = false;
+  #isResumeDue = false;
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts;
@@ -43,16 +43,23 @@ export class Admission {
     else this.#hold(proposal);
   }
 
+  /** For a service, which may be in the middle of `admit`, or of a step of the driver. */
+  resumeSoon(): void {
+    if (this.#held.size === 0 || this.#isResumeDue) return;
+    this.#isResumeDue = true;
+    this.#parts.clock.soon(() => {
+      this.#isResumeDue = false;
+      this.resume();
+    });
+  }
+
   resume(): void {
-    if (this.#isResuming) return;
-    this.#isResuming = true;
     for (const held of this.#held) {
       if (!this.#admits(held.copy)) break;
       this.#remove(held);
       if (held.original.isWithdrawn === true) this.#refuse(held.original, 'its caller gave up');
       else this.#parts.propose(held.copy);
     }
-    this.#isResuming = false;
   }
 
   #admits({ bytes }: Proposal): boolean {
