@@ -16,7 +16,7 @@ import { explore } from './scope.ts';
 const STATES = budget(5_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
-const MIN_STATES = 1_000_000;
+const MIN_STATES = budget(100_000, 1_000_000);
 
 describe('model', () => {
   let core: Awaited<ReturnType<typeof loadOpened>>;

@@ -14,7 +14,7 @@ import { type RunKind, type RunResult, runSeed } from './run.ts';
 
 /** A run takes three times as long as one on the disk of disk.ts. */
 const SEEDS: readonly (readonly [RunKind, number])[] = [
-  ['faults', budget(10, 100)],
+  ['faults', budget(20, 100)],
   ['members', budget(10, 60)],
   ['rot', budget(6, 20)],
 ];
@@ -42,12 +42,8 @@ describe('simulator with the real engine', () => {
     const lost = ['append not stored', 'rot refused', 'rot reported', 'rot harmless'];
     const rotting = ['batch rots', 'batch rots while nothing runs', 'damage found', 'damage found at a start'];
     const mending = ['read unknown', 'damage repaired', 'scribe unsure'];
-    for (const branch of [...writes, ...lost, ...rotting, ...mending]) {
-      assert.ok(
-        results.some(({ reached }) => reached.has(branch)),
-        `never reached: ${branch}`,
-      );
-    }
+    const isUnreached = (branch: string): boolean => !results.some(({ reached }) => reached.has(branch));
+    assert.deepEqual([...writes, ...lost, ...rotting, ...mending].filter(isUnreached), []);
   });
 
   test('a seed in fifty, run again, is the same: the engine adds no chance of its own', () => {

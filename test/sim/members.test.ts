@@ -10,7 +10,7 @@ import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const HISTORIES = budget(30, 300);
+const HISTORIES = budget(100, 300);
 
 describe('membership', () => {
   const results: RunResult[] = [];

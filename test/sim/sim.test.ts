@@ -15,6 +15,8 @@ import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
 const SEEDS = budget(200, 2400);
+/** Reaches `record waits for room`, as about one seed in a thousand does. A change of the core may take another. */
+const RARE_SEED = 727;
 
 /** Branches that matter and are not taken by a cluster in peace. */
 const RARE = [
@@ -62,9 +64,11 @@ describe('simulator', () => {
   });
 
   test('the seeds reach every rare branch', () => {
+    const rare = runSeed(RARE_SEED, realCores);
+    assert.equal(rare.violation, null);
     for (const branch of RARE)
       assert.ok(
-        results.some(({ reached }) => reached.has(branch)),
+        [...results, rare].some(({ reached }) => reached.has(branch)),
         `never reached: ${branch}`,
       );
   });

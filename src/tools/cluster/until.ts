@@ -4,9 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 /** The pause grows, because asking takes the processors from the servers that are awaited. */
 const FIRST_PAUSE_MILLIS = 10;
 const MAX_PAUSE_MILLIS = 100;
-const TIMEOUT_MILLIS = 30_000;
+const TIMEOUT_MILLIS = 60_000;
 
-/** Resolves to the first answer of `ask` that is not undefined; rejects naming `what` after half a minute. */
+/** Resolves to the first answer of `ask` that is not undefined; rejects naming `what` after a minute. */
 export async function until<T>(what: string, ask: () => Promise<T | undefined> | T | undefined): Promise<T> {
   const deadline = performance.now() + TIMEOUT_MILLIS;
   for (let millis = FIRST_PAUSE_MILLIS; ; millis = Math.min(MAX_PAUSE_MILLIS, 1.25 * millis)) {

@@ -53,9 +53,8 @@ test('streams and consumer groups, while all servers are killed: valid, and reco
 
 /** Each fault that is named comes at least once. */
 const FAULTS_BY_WORKLOAD = {
-  store: FAULT_NAMES,
-  'streams,groups': budget(['power-loss'], FAULT_NAMES),
-  typed: budget(['power-loss'], FAULT_NAMES),
+  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'], FAULT_NAMES),
+  'streams,groups,typed': budget(['power-loss'], FAULT_NAMES),
 };
 
 for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))

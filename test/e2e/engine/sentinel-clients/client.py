@@ -1,4 +1,4 @@
-"""python3 client.py PORT…: see clients.ts."""
+"""python3 client.py PORT…: see clients.test.ts."""
 import sys
 import time
 

@@ -1,4 +1,4 @@
-# ruby client.rb PORT…: see clients.ts.
+# ruby client.rb PORT…: see clients.test.ts.
 require 'redis'
 
 $stdout.sync = true
