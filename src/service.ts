@@ -55,4 +55,5 @@ export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerCo
 // Bytes
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
 export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';
+export * as codec from './wire/codec.ts';
 export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';

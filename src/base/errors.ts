@@ -209,7 +209,11 @@ export const ERRORS = {
     false,
     'An earlier write or fsync failed; this directory acknowledges nothing more until reopened.',
   ),
-  RANGE_GONE: row('not-executed', false, 'The entries asked for were dropped; begin with the first that is left.'),
+  RANGE_GONE: row(
+    'not-executed',
+    false,
+    'The entries asked for were dropped, or a stored object is missing; begin with what is left.',
+  ),
   LOG_DELETED: row(
     'not-executed',
     false,

@@ -15,10 +15,10 @@ import { type Answer, decodeAnswers, STATUS } from '../logs/format/operations.ts
 import { decodePage, encodeRead, type Page } from '../logs/format/queries.ts';
 import {
   type Absence,
+  DESCRIBE_QUERY,
+  DESCRIPTION,
   type Description,
-  decodeDescription,
   EXPIRY,
-  encodeDescribe,
   encodeParts,
   encodeStreamOperation,
   graceMillis,
@@ -90,7 +90,7 @@ export class StreamStore {
 
   /** The leader's clock decides whether a stream has expired, so this worker's clock only makes it ask. */
   async describe(log: string, waiter: Waiter): Promise<Description | Absence> {
-    const ask = async () => decodeDescription(await this.#query(encodeDescribe(log), waiter));
+    const ask = async () => DESCRIPTION.decode(await this.#query(DESCRIBE_QUERY.encode(log), waiter));
     const stream = await ask();
     if (typeof stream === 'string' || stream.deadlineMillis === 0 || stream.deadlineMillis > systemClock.wallMillis())
       return stream;

@@ -1,6 +1,6 @@
 /** The logged time of a test cluster. Timeouts and elections must never follow it. */
 import { type Clock, type LogService, ScriptoriumError, systemClock } from '../../service.ts';
-import { decodeFired, FIRE_TIMERS } from '../typed/timers/format.ts';
+import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
@@ -50,7 +50,7 @@ export class MovableClock {
 /** Resolves with the next due time. */
 async function fireAllDue(timers: Timers): Promise<number | null> {
   for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; left--) {
-    const { nowMillis, nextMillis } = decodeFired((await timers.propose(FIRE)).result);
+    const { nowMillis, nextMillis } = FIRED.decode((await timers.propose(FIRE)).result);
     if (nextMillis === null || nextMillis > nowMillis) return nextMillis;
   }
   const message = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass; end the chain, or give it a delay`;

@@ -26,6 +26,24 @@ const RETRY_MILLIS = 100;
 const GIVE_UP_MILLIS = 15_000;
 /** A scribe that does not answer may have what the others have dropped. It is waited for this long. */
 const GONE_MILLIS = 2000;
+/** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
+const READ_BYTES = 4 * 1024 * 1024;
+/** What a gentle reader asks for at once on a short link. */
+const THROTTLED_READ_BYTES = 128 * 1024;
+/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
+const THROTTLED_MILLIS = 2;
+const LINK_MILLIS = 4000;
+/** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
+const ANSWER_MILLIS = 60_000;
+
+export interface LogReaderOptions extends Access {
+  /** Address of the scribe, `host:port`. */
+  readonly address: string;
+  /** Last entry that is not wanted. Default: read from the first entry on. */
+  readonly after?: EntryId;
+  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
+  readonly isThrottled?: () => boolean;
+}
 
 /**
  * Yields the batches of one scribe's durable log, in order; the last may not be committed. Throws RANGE_GONE if the next
@@ -259,25 +277,6 @@ async function* committedOver(
     next.catch(() => {}); // reported when it is awaited
     yield { batches: committed, commit };
   }
-}
-
-/** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
-const READ_BYTES = 4 * 1024 * 1024;
-/** What a gentle reader asks for at once on a short link. */
-const THROTTLED_READ_BYTES = 128 * 1024;
-/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
-const THROTTLED_MILLIS = 2;
-const LINK_MILLIS = 4000;
-/** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
-const ANSWER_MILLIS = 60_000;
-
-export interface LogReaderOptions extends Access {
-  /** Address of the scribe, `host:port`. */
-  readonly address: string;
-  /** Last entry that is not wanted. Default: read from the first entry on. */
-  readonly after?: EntryId;
-  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
-  readonly isThrottled?: () => boolean;
 }
 
 interface Waiting {

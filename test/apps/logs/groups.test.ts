@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { GroupOptions } from '../../../src/apps/logs/client/consumer-group.ts';
 import type { Message } from '../../../src/apps/logs/client/message.ts';
 import { parseDeadLetter } from '../../../src/apps/logs/format/dead-letter.ts';
-import { encodeOfferQuery, GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
+import { GROUP_OPERATION, OFFER_QUERY } from '../../../src/apps/logs/format/groups.ts';
 import { decodeAnswers, encodeOperation, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { groupSummary } from '../../../src/apps/logs/server/group-summary.ts';
 import { describeGroups } from '../../../src/apps/logs/server/status.ts';
@@ -191,7 +191,7 @@ test('a waiting consumer is woken by a deadline, and by an acknowledgement that 
 
 test('consumers that are woken and never come use up no delivery', async () => {
   const { local, log, group } = await withJobs(0);
-  const query = encodeOfferQuery({ log: 'jobs', id: valueIn(local, OPEN), nowMillis: 0, max: 1, waitMillis: 9000 });
+  const query = OFFER_QUERY.encode({ log: 'jobs', id: valueIn(local, OPEN), nowMillis: 0, max: 1, waitMillis: 9000 });
   const alive = group.receive({ waitMillis: 9000 });
   await turn();
   const gone = [local.service.read(query), local.service.read(query)];

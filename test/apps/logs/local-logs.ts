@@ -4,7 +4,6 @@ import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { Sender } from '../../../src/apps/logs/client/sender.ts';
 import { GROUP_QUERY } from '../../../src/apps/logs/format/groups.ts';
 import { QUERY } from '../../../src/apps/logs/format/queries.ts';
-import { SURVEY_QUERY } from '../../../src/apps/logs/format/survey.ts';
 import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
 import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
@@ -49,7 +48,7 @@ export class LocalLogs {
   }
 
   readonly #read = async (query: Uint8Array): Promise<Uint8Array> => {
-    if (query[0] !== SURVEY_QUERY && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
+    if (query[0] !== QUERY.sizes && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
     return new Uint8Array(this.#machine.read(query));
   };
 

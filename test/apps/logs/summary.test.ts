@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { SLICE_LOGS } from '../../../src/apps/logs/format/survey.ts';
+import { SLICE_LOGS } from '../../../src/apps/logs/format/queries.ts';
 import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { LocalLogs } from './local-logs.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { ConsumerGroup } from '../../../src/apps/logs/client/consumer-group.ts';
-import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
 import { parseDeadLetter } from '../../../src/apps/logs/format/dead-letter.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import type { LocalLogs } from '../logs/local-logs.ts';
 import { JSON_TYPE, localStreams, TEXT } from './local-streams.ts';
 

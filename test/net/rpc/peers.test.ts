@@ -85,3 +85,18 @@ test('what a server said before it fell silent is not told again', async (contex
   clock.fire(1000);
   assert.deepEqual(await second, []);
 });
+
+test('a poll has another link than a call, whose outcome is unknown if the pool closes', async () => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const peers = new Peers(ANYBODY, undefined, manualClock());
+  const call = peers.at([worker.address])[0]!.call({ kind: 'holdPacks' });
+  await worker.request();
+  const asked = peers.workers([worker.address]);
+  await answerWith(worker, 1);
+  await asked;
+  peers.close();
+  await assert.rejects(call, { code: 'CONNECTION_LOST', outcome: 'unknown' });
+  assert.equal(worker.greetings, 2);
+  assert.throws(() => peers.at([worker.address]), { code: 'CLOSED' });
+});

@@ -1,6 +1,6 @@
 /** A simulated cluster archives while servers and the store fail. The archive is judged by what the store holds, and nothing else. */
 
-import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { type Batch, lastIndex } from '../../../src/core/types.ts';
 import { CrashLocation } from '../../../src/node/machine/crash-location.ts';

@@ -1,5 +1,5 @@
 /** Named logs in a simulated cluster: their records are packed, merged and trimmed while servers fail. */
-import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
+import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import { idOfFile, packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { demand } from '../violation.ts';
 import { Cluster, type Scribe } from './cluster.ts';

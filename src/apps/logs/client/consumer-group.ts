@@ -13,17 +13,17 @@ import {
   systemClock,
 } from '../../../service.ts';
 import {
-  decodeDelivery,
-  decodeGroupStatus,
-  decodeOffer,
-  encodeDeliveryQuery,
-  encodeGroupStatusQuery,
-  encodeOfferQuery,
+  DELIVERY,
+  DELIVERY_QUERY,
   FROM_END,
   fitsDeadLetter,
+  GROUP_FIGURES,
   GROUP_OPERATION,
+  GROUP_STATUS_QUERY,
   type GroupStatus,
   MAX_PENDING,
+  OFFER,
+  OFFER_QUERY,
   type Offer,
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
@@ -188,7 +188,9 @@ export class ConsumerGroup {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<GroupStatus | null> {
-    return decodeGroupStatus(await this.#access.read(encodeGroupStatusQuery(this.#log, this.name)));
+    return GROUP_FIGURES.decode(
+      await this.#access.read(GROUP_STATUS_QUERY.encode({ log: this.#log, group: this.name })),
+    );
   }
 
   /**
@@ -231,7 +233,7 @@ export class ConsumerGroup {
   /** Null if `signal` is aborted. */
   async #offer(id: number, max: number, millis: number, signal: AbortSignal | undefined): Promise<Offer | null> {
     const waitMillis = Math.min(millis, LONGEST_WAIT_MILLIS);
-    const query = encodeOfferQuery({ log: this.#log, id, nowMillis: 0, max, waitMillis });
+    const query = OFFER_QUERY.encode({ log: this.#log, id, nowMillis: 0, max, waitMillis });
     const options = {
       ...(signal && { signal }),
       ...(waitMillis > 0 && { deadlineMillis: waitMillis + ANSWER_MILLIS }),
@@ -240,7 +242,7 @@ export class ConsumerGroup {
       if (signal?.aborted !== true) throw error;
     });
     if (answer === undefined || signal?.aborted === true) return null;
-    const offer = decodeOffer(answer);
+    const offer = OFFER.decode(answer);
     if (offer === null) throw groupGone(this.#log);
     if (offer.isOver)
       throw new ScriptoriumError('LOG_CLOSED', `${this.#log} is closed, and the group ${this.name} is done with it`);
@@ -255,7 +257,7 @@ export class ConsumerGroup {
     const token = await sender.ask({ kind: GROUP_OPERATION.receive, log, id, max });
     if (token === 0) return [];
     try {
-      const delivered = decodeDelivery(await this.#access.read(encodeDeliveryQuery(log, id, token)));
+      const delivered = DELIVERY.decode(await this.#access.read(DELIVERY_QUERY.encode({ log, id, token })));
       const counts = new Map(delivered.map(({ index, deliveries }) => [index, deliveries]));
       return (await this.#records(logId, [...counts.keys()])).map(
         (record) =>

@@ -1,7 +1,14 @@
 /** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
 import { type LogService, onAbort } from '../../../service.ts';
-import { decodeChanges, encodeChangesQuery, NO_MARK } from '../format/changes.ts';
-import { decodePage, encodeRead, type LogRecord, type Page } from '../format/queries.ts';
+import {
+  CHANGES,
+  CHANGES_QUERY,
+  decodePage,
+  encodeRead,
+  type LogRecord,
+  NO_MARK,
+  type Page,
+} from '../format/queries.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
 import type { Position } from './position.ts';
 
@@ -11,9 +18,9 @@ const MAX_WAITING_READS = 128;
 export function pollsOfLogs(service: LogService, deadlineMillis: number | undefined): LongPolls {
   let mark = NO_MARK;
   const changes: ChangeRequest = {
-    query: () => encodeChangesQuery({ prefix: '', mark, waitMillis: WAIT_MILLIS }),
+    query: () => CHANGES_QUERY.encode({ prefix: '', mark, waitMillis: WAIT_MILLIS }),
     changedKeys(answer) {
-      const heard = decodeChanges(answer);
+      const heard = CHANGES.decode(answer);
       mark = heard.mark;
       return heard.logs;
     },

@@ -2,9 +2,10 @@
 
 import { types } from 'node:util';
 import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
-import { encodeGroupNamesQuery } from '../format/groups.ts';
+import { GROUP_NAMES_QUERY } from '../format/groups.ts';
+import { NAMES } from '../format/names.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
-import { decodeNames, decodeStatus, encodeStatus, type LogRecord, type LogStatus } from '../format/queries.ts';
+import { LOG_STATUS, type LogRecord, type LogStatus, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
@@ -213,7 +214,7 @@ export class NamedLog {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async groups(): Promise<readonly string[]> {
-    return decodeNames(await this.#access.read(encodeGroupNamesQuery(this.name)));
+    return NAMES.decode(await this.#access.read(GROUP_NAMES_QUERY.encode(this.name)));
   }
 
   /**
@@ -222,7 +223,7 @@ export class NamedLog {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<LogStatus> {
-    return decodeStatus(await this.#access.read(encodeStatus(this.name)));
+    return LOG_STATUS.decode(await this.#access.read(STATUS_QUERY.encode(this.name)));
   }
 
   /**

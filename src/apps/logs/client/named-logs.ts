@@ -1,8 +1,9 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
 import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
+import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
-import { decodeNames, encodeList } from '../format/queries.ts';
+import { LIST_QUERY } from '../format/queries.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
 import { type Access, NamedLog } from './named-log.ts';
 import {
@@ -72,7 +73,7 @@ export class NamedLogs {
     checkListOptions(options);
     const { prefix = '', after = '' } = options;
     for (let last = after; ; ) {
-      const names = decodeNames(await this.#access.read(encodeList(prefix, last)));
+      const names = NAMES.decode(await this.#access.read(LIST_QUERY.encode({ prefix, after: last })));
       if (names.length === 0) return;
       for (const name of names) yield name;
       last = names.at(-1) as string;

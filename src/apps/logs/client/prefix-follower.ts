@@ -1,8 +1,9 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
+
 import { optionsCheck, rules, type ScriptoriumError } from '../../../service.ts';
-import { decodeChanges, encodeChangesQuery, NO_MARK } from '../format/changes.ts';
+import { NAMES } from '../format/names.ts';
 import { NAME, NAME_OR_NOTHING } from '../format/operations.ts';
-import { decodeNames, encodeList, type LogRecord, type Page } from '../format/queries.ts';
+import { CHANGES, CHANGES_QUERY, LIST_QUERY, type LogRecord, NO_MARK, type Page } from '../format/queries.ts';
 import { pageAt } from './follow.ts';
 import { type LongPolls, WAIT_MILLIS } from './long-polls.ts';
 import { Position } from './position.ts';
@@ -88,8 +89,8 @@ export class PrefixFollower {
   async *pages(signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
     for (let mark = NO_MARK; ; ) {
       const waitMillis = this.#due.size === 0 ? WAIT_MILLIS : 0;
-      const query = encodeChangesQuery({ prefix: this.#prefix, mark, waitMillis });
-      const changes = decodeChanges(await this.#reads.read(query, waitMillis, signal));
+      const query = CHANGES_QUERY.encode({ prefix: this.#prefix, mark, waitMillis });
+      const changes = CHANGES.decode(await this.#reads.read(query, waitMillis, signal));
       for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
       // A log that is made after the start must be read from its first record, not from the oldest that is left.
       yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
@@ -101,7 +102,9 @@ export class PrefixFollower {
   async #allLogs(signal: AbortSignal): Promise<readonly string[]> {
     const logs: string[] = [];
     for (;;) {
-      const names = decodeNames(await this.#reads.ask(encodeList(this.#prefix, logs.at(-1) ?? ''), signal));
+      const names = NAMES.decode(
+        await this.#reads.ask(LIST_QUERY.encode({ prefix: this.#prefix, after: logs.at(-1) ?? '' }), signal),
+      );
       if (names.length === 0) return logs.concat([...this.#positions.keys()]);
       logs.push(...names);
     }

@@ -18,7 +18,7 @@ import {
   isGroupOperation,
   readGroupOperation,
 } from './groups.ts';
-import { NAME, NAME_OR_NOTHING } from './names.ts';
+import { NAME, NAME_OR_NOTHING, RECORDS } from './names.ts';
 import {
   encodeStreamOperation,
   isStreamKind,
@@ -102,11 +102,7 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
       writeCursor(writer, operation.cursor ?? NO_CURSOR);
       writer.u8(operation.cursor?.from === undefined ? 0 : 1);
       if (operation.cursor?.from !== undefined) writer.u64(operation.cursor.from);
-      writer.u32(operation.records.length);
-      for (const record of operation.records) {
-        writer.u32(record.length);
-        writer.raw(record);
-      }
+      RECORDS.write(writer, operation.records);
       break;
     case OPERATION.truncatePrefix:
       writer.u64(operation.upTo);
@@ -185,7 +181,7 @@ function readOperation(reader: ByteReader): Operation {
       const at = reader.u64();
       const moved = readCursor(reader, NAME_OR_NOTHING);
       const cursor = reader.flag() ? { ...moved, from: reader.u64() } : moved;
-      return { kind, log, at, fence, cursor: cursor.name === '' ? null : cursor, records: readRecords(reader) };
+      return { kind, log, at, fence, cursor: cursor.name === '' ? null : cursor, records: RECORDS.read(reader) };
     }
     case OPERATION.delete:
       return { kind, log, fence };
@@ -196,12 +192,4 @@ function readOperation(reader: ByteReader): Operation {
     default:
       throw new Error(`the named logs have no operation ${kind}`);
   }
-}
-
-function readRecords(reader: ByteReader): Uint8Array[] {
-  const count = reader.u32();
-  if (count === 1) return [reader.raw(reader.u32())]; // `push` would reserve room for 16 more
-  const records: Uint8Array[] = [];
-  for (let left = count; left > 0; left--) records.push(reader.raw(reader.u32()));
-  return records;
 }

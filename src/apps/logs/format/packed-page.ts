@@ -4,7 +4,7 @@
  * may reach it.
  */
 import { ByteReader, ByteWriter } from '../../../service.ts';
-import { type Extent, readExtents, writeExtents } from './tiers.ts';
+import { EXTENTS, type Extent } from './tiers.ts';
 
 /** A page ends with the record that reaches this size at the latest, so it has less than 3 MiB. */
 export const PAGE_BYTES = 1024 * 1024;
@@ -21,7 +21,7 @@ export interface PackedPage {
 export function encodePackedPage(extents: readonly Extent[], head: Uint8Array, tail: Iterable<Uint8Array>): Uint8Array {
   const writer = new ByteWriter(256);
   writer.raw(MARK);
-  writeExtents(writer, extents);
+  EXTENTS.write(writer, extents);
   writer.u32(head.length);
   return Buffer.concat([writer.written(), head, ...tail]);
 }
@@ -30,5 +30,5 @@ export function encodePackedPage(extents: readonly Extent[], head: Uint8Array, t
 export function decodePackedPage(answer: Uint8Array): PackedPage | null {
   if (answer[MARK.length - 1] !== 0xff) return null;
   const reader = new ByteReader(answer, MARK.length);
-  return { extents: readExtents(reader), head: reader.raw(reader.u32()), tail: reader.rest() };
+  return { extents: EXTENTS.read(reader), head: reader.raw(reader.u32()), tail: reader.rest() };
 }

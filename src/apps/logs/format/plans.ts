@@ -1,162 +1,94 @@
 /**
  * The leader asks the state machine what there is to pack, a few logs at a time in order of their names. These queries
- * never leave the worker. After the `u8 kind` comes a `PlanQuery`, and the answer is a `Plan`, field by field.
+ * never leave the worker.
  */
-import { ByteReader, ByteWriter } from '../../../service.ts';
-import { NAME_OR_NOTHING } from './names.ts';
+
+import { codec } from '../../../service.ts';
+import { NAME_OR_NOTHING_FIELD } from './names.ts';
 import { QUERY } from './queries.ts';
-import {
-  type Extent,
-  type LogIdentity,
-  type Move,
-  type Retention,
-  readExtents,
-  readIdentity,
-  readList,
-  readMove,
-  readRetention,
-  writeExtents,
-  writeIdentity,
-  writeMove,
-  writeRetention,
-} from './tiers.ts';
+import { EXTENTS, LOG_IDENTITY, MOVE, RETENTION } from './tiers.ts';
+
+const { custom, flag, list, struct, tagged, trailing, u32, u64 } = codec;
 
 /** How far a sweep over all logs has come. */
-export interface SweepPosition {
-  readonly log: string;
-  readonly index: number;
-}
+const POSITION = struct({ log: NAME_OR_NOTHING_FIELD, index: u64 });
+export type SweepPosition = codec.ValueOf<typeof POSITION>;
 
 export const SWEEP_START: SweepPosition = { log: '', index: 0 };
 /** A plan has no more moves than this, besides those of one more log. */
 export const MAX_PLANNED = 1000;
 
-export interface PlanQuery {
-  /** True: plans flushes. False: plans repacks and trims. */
-  readonly isFlush: boolean;
-  readonly from: SweepPosition;
-  /** The plan ends when it has so many bytes to copy or to read. */
-  readonly enoughBytes: number;
-  readonly extentBytes: number;
-  readonly nowMillis: number;
-  /** Packs that are to be emptied. */
-  readonly victims: readonly number[];
-}
+export const PLAN_QUERY = tagged(
+  QUERY.plan,
+  struct({
+    /** True: plans flushes. False: plans repacks and trims. */
+    isFlush: flag,
+    from: POSITION,
+    /** The plan ends when it has so many bytes to copy or to read. */
+    enoughBytes: u32,
+    extentBytes: u32,
+    nowMillis: u64,
+    /** Packs that are to be emptied. */
+    victims: list(u32, u64),
+  }),
+);
+export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
 /** Records of a tail. */
-export interface Flush extends Move {
-  readonly records: Uint8Array;
-}
+const FLUSH = custom(
+  (reader) => {
+    const move = MOVE.read(reader);
+    return Object.assign(move, { records: reader.raw(move.bytes) });
+  },
+  (writer, flush) => {
+    MOVE.write(writer, flush);
+    writer.raw(flush.records);
+  },
+);
+export type Flush = codec.ValueOf<typeof FLUSH>;
 
 /** Consecutive extents that are to become one. */
-export interface Repack extends LogIdentity {
-  readonly extents: readonly Extent[];
-}
+const REPACK = struct({ ...LOG_IDENTITY, extents: EXTENTS });
+export type Repack = codec.ValueOf<typeof REPACK>;
 
 /** What a log is to drop: all before `firstIndex`, and of `extent` also what the other fields say. */
-export interface Trim extends LogIdentity {
-  readonly retention: Retention;
-  readonly firstIndex: number;
-  readonly extent: Extent | null;
-  readonly beforeMillis: number;
+const TRIM = struct({
+  ...LOG_IDENTITY,
+  retention: RETENTION,
+  extent: EXTENTS.convert(
+    ([extent]) => extent ?? null,
+    (extent) => (extent === null ? [] : [extent]),
+  ),
+  firstIndex: u64,
+  beforeMillis: u64,
   /** At least so many bytes, but not for this the record `lastIndex`. */
-  readonly excessBytes: number;
-  readonly lastIndex: number;
-}
+  excessBytes: u64,
+  lastIndex: u64,
+});
+export type Trim = codec.ValueOf<typeof TRIM>;
 
-export interface Plan {
-  readonly flushes: Flush[];
-  readonly repacks: Repack[];
-  readonly trims: Trim[];
+export const PLAN = struct({
+  flushes: list(u32, FLUSH),
+  repacks: list(u32, REPACK),
+  trims: list(u32, TRIM),
   /** When the next record of these logs gets too old; MAX_SAFE_INTEGER if none will. */
-  dueMillis: number;
+  dueMillis: u64,
   /** Null at the end of the sweep. */
-  next: SweepPosition | null;
-}
+  next: trailing(POSITION, null),
+});
+export type Plan = codec.ValueOf<typeof PLAN>;
 
-export const emptyPlan = (): Plan => ({
-  flushes: [],
-  repacks: [],
-  trims: [],
+export const emptyPlan = () => ({
+  flushes: [] as Flush[],
+  repacks: [] as Repack[],
+  trims: [] as Trim[],
   dueMillis: Number.MAX_SAFE_INTEGER,
-  next: null,
+  next: null as SweepPosition | null,
 });
 
-export function encodePlanQuery(query: PlanQuery): Uint8Array {
-  const writer = new ByteWriter(256);
-  writer.u8(QUERY.plan);
-  writer.u8(Number(query.isFlush));
-  writePosition(writer, query.from);
-  writer.u32(query.enoughBytes);
-  writer.u32(query.extentBytes);
-  writer.u64(query.nowMillis);
-  writeList(writer, query.victims, (id) => writer.u64(id));
-  return writer.written();
-}
-
-export const readPlanQuery = (reader: ByteReader): PlanQuery => ({
-  isFlush: reader.flag(),
-  from: readPosition(reader),
-  enoughBytes: reader.u32(),
-  extentBytes: reader.u32(),
-  nowMillis: reader.u64(),
-  victims: readList(reader, () => reader.u64()),
-});
-
-export function encodePlan({ flushes, repacks, trims, dueMillis, next }: Plan): Uint8Array {
-  const writer = new ByteWriter(flushes.reduce((sum, { bytes, log }) => sum + bytes + log.length + 40, 1024));
-  writeList(writer, flushes, (flush) => {
-    writeMove(writer, flush);
-    writer.raw(flush.records);
-  });
-  writeList(writer, repacks, (repack) => {
-    writeIdentity(writer, repack);
-    writeExtents(writer, repack.extents);
-  });
-  writeList(writer, trims, (trim) => {
-    writeIdentity(writer, trim);
-    writeRetention(writer, trim.retention);
-    writeExtents(writer, trim.extent === null ? [] : [trim.extent]);
-    for (const value of [trim.firstIndex, trim.beforeMillis, trim.excessBytes, trim.lastIndex]) writer.u64(value);
-  });
-  writer.u64(dueMillis);
-  if (next !== null) writePosition(writer, next);
-  return writer.written();
-}
-
-export function decodePlan(answer: Uint8Array): Plan {
-  const reader = new ByteReader(answer);
-  return {
-    flushes: readList(reader, () => {
-      const move = readMove(reader);
-      return Object.assign(move, { records: reader.raw(move.bytes) });
-    }),
-    repacks: readList(reader, () => ({ ...readIdentity(reader), extents: readExtents(reader) })),
-    trims: readList(reader, () => ({
-      ...readIdentity(reader),
-      retention: readRetention(reader),
-      extent: readExtents(reader)[0] ?? null,
-      firstIndex: reader.u64(),
-      beforeMillis: reader.u64(),
-      excessBytes: reader.u64(),
-      lastIndex: reader.u64(),
-    })),
-    dueMillis: reader.u64(),
-    next: reader.isAtEnd ? null : readPosition(reader),
-  };
-}
-
-function writeList<Item>(writer: ByteWriter, items: readonly Item[], write: (item: Item) => void): void {
-  writer.u32(items.length);
-  for (const item of items) write(item);
-}
-
-function writePosition(writer: ByteWriter, { log, index }: SweepPosition): void {
-  writer.ascii(log);
-  writer.u64(index);
-}
-
-const readPosition = (reader: ByteReader): SweepPosition => ({
-  log: reader.ascii(NAME_OR_NOTHING),
-  index: reader.u64(),
-});
+/** Reserves the memory at once, so that the records are copied only once. */
+export const encodePlan = (plan: Plan): Uint8Array =>
+  PLAN.encode(
+    plan,
+    plan.flushes.reduce((sum, { bytes, log }) => sum + bytes + log.length + 40, 1024),
+  );

@@ -1,18 +1,20 @@
 /**
- * Binary format of queries to the named logs and of their answers. Integers are little-endian, names are a `u8 length`
- * and ASCII text. A query is a `u8 kind`, and then:
+ * Binary format of queries to the named logs and of their answers. A query begins with a `u8 kind`. Reads are written by hand,
+ * since they are the frequent ones:
  *
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
  *     u32 milliseconds to wait. Answer: u64 id of the log, u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as
  *     records.ts keeps them.
- *   status: name. Answer: u64 first index, next index, fence and bytes, the retention (see tiers.ts), and the cursors.
- *   list: how the wanted names begin, and the name that they come after; both may be empty. Answer: names.
  */
-import { ByteReader, ByteWriter } from '../../../service.ts';
-import { NAME, readCursor } from './operations.ts';
-import { type Retention, readRetention } from './tiers.ts';
 
-export const QUERY = { read: 1, status: 3, list: 4, catalog: 16, plan: 17 } as const;
+import { ByteReader, ByteWriter, codec } from '../../../service.ts';
+import { NAME_FIELD, NAME_OR_NOTHING_FIELD, NAMES } from './names.ts';
+import { NAME } from './operations.ts';
+import { RETENTION, type Retention } from './tiers.ts';
+
+const { custom, list, nullable, repeated, struct, tagged, u32, u64 } = codec;
+
+export const QUERY = { read: 1, status: 3, list: 4, catalog: 16, plan: 17, changes: 64, sizes: 80 } as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -59,7 +61,9 @@ export interface LogStatus {
 }
 
 export function encodeRead({ log, from, sinceMillis, limit, waitMillis }: ReadQuery): Uint8Array {
-  const writer = begin(QUERY.read, log);
+  const writer = new ByteWriter(256);
+  writer.u8(QUERY.read);
+  writer.ascii(log);
   writer.u64(from);
   writer.u64(sinceMillis);
   writer.u32(limit);
@@ -95,36 +99,91 @@ export function decodePage(answer: Uint8Array): Page {
   return { id, isClosed, firstIndex, nextIndex, records, end };
 }
 
-export const encodeStatus = (log: string): Uint8Array => begin(QUERY.status, log).written();
+export const STATUS_QUERY = tagged(QUERY.status, NAME_FIELD);
+export const LOG_STATUS: codec.Codec<LogStatus> = struct({
+  firstIndex: u64,
+  lastIndex: u64.convert(
+    (next) => next - 1,
+    (last) => last + 1,
+  ),
+  fence: u64,
+  bytes: u64,
+  /** A copy, since the caller may change it. */
+  retention: custom((reader) => ({ ...RETENTION.read(reader) }), RETENTION.write),
+  cursors: repeated(struct({ name: NAME_FIELD, position: u64 })).convert(
+    (cursors) => new Map(cursors.map(({ name, position }) => [name, position])),
+    (cursors) => [...cursors].map(([name, position]) => ({ name, position })),
+  ),
+});
 
-export function decodeStatus(answer: Uint8Array): LogStatus {
-  const reader = new ByteReader(answer);
-  const numbers = { firstIndex: reader.u64(), lastIndex: reader.u64() - 1, fence: reader.u64(), bytes: reader.u64() };
-  const retention = { ...readRetention(reader) };
-  const cursors = new Map<string, number>();
-  while (reader.offset < answer.length) {
-    const { name, position } = readCursor(reader);
-    cursors.set(name, position);
-  }
-  return { ...numbers, retention, cursors };
+/** Asks for the names that begin with `prefix` and come after `after`. The answer is NAMES. */
+export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
+
+/** `usedBytes`: those of the extents that lie in the pack. What forks share counts for each of them. */
+const PACK_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64 });
+export type PackUsage = codec.ValueOf<typeof PACK_USAGE>;
+
+/** Which packs the named logs need. */
+export const CATALOG = struct({
+  /** Index of the entry with the last operation. */
+  index: u64,
+  /** No pack up to this id will ever be added. */
+  through: u64,
+  /** The id of the pack that a leader may be writing; 0 if there is none. */
+  open: u64,
+  /** Bytes of the records of all logs, and of those among them that are in memory. */
+  storedBytes: u64,
+  tailBytes: u64,
+  /** In order of their ids. */
+  packs: list(u32, PACK_USAGE),
+});
+export type Catalog = codec.ValueOf<typeof CATALOG>;
+
+export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog);
+
+/** `live` has the ids of `packs`. */
+export function decodeCatalog(answer: Uint8Array): Catalog & { readonly live: readonly number[] } {
+  const catalog = CATALOG.decode(answer);
+  return { ...catalog, live: catalog.packs.map(({ id }) => id) };
 }
 
-export function encodeList(prefix: string, after: string): Uint8Array {
-  const writer = begin(QUERY.list, prefix);
-  writer.ascii(after);
-  return writer.written();
-}
+/** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
+const MARK = struct({ feed: u64, sequence: u64 });
+export type Mark = codec.ValueOf<typeof MARK>;
+/** A mark that no worker knows. */
+export const NO_MARK: Mark = { feed: 0, sequence: 0 };
 
-export function decodeNames(answer: Uint8Array): readonly string[] {
-  const reader = new ByteReader(answer);
-  const names: string[] = [];
-  while (reader.offset < answer.length) names.push(reader.ascii(NAME));
-  return names;
-}
+/** Asks for the names of logs that have changed. A worker answers it itself, since it is no part of the state. */
+export const CHANGES_QUERY = tagged(
+  QUERY.changes,
+  struct({ prefix: NAME_OR_NOTHING_FIELD, mark: MARK, waitMillis: u32 }),
+);
+export type ChangesQuery = codec.ValueOf<typeof CHANGES_QUERY>;
 
-function begin(kind: number, name: string): ByteWriter {
-  const writer = new ByteWriter(256);
-  writer.u8(kind);
-  writer.ascii(name);
-  return writer;
-}
+/** `logs` is null if the worker cannot tell: any log may have changed. */
+export const CHANGES = struct({ mark: MARK, logs: nullable(NAMES) });
+export type Changes = codec.ValueOf<typeof CHANGES>;
+
+export const SLICE_LOGS = 5000;
+export const MAX_MEASURED_LOGS = 500;
+/** Length of a list of the largest or busiest logs. */
+export const TOP_LOGS = 10;
+
+/** For a worker's summary: measures the logs in `names`, and the slice of all logs that begins after the name `after`. */
+export const SIZES_QUERY = tagged(
+  QUERY.sizes,
+  struct({ after: NAME_OR_NOTHING_FIELD, names: repeated(NAME_FIELD, MAX_MEASURED_LOGS) }),
+);
+export type SizesQuery = codec.ValueOf<typeof SIZES_QUERY>;
+
+export const SIZES = struct({
+  /** Number of all logs. */
+  count: u64,
+  sliceBytes: u64,
+  /** The last name of the slice; empty if the slice is not full. */
+  last: NAME_OR_NOTHING_FIELD,
+  /** Of the named logs that exist, and of the largest in the slice. */
+  sizes: repeated(struct({ name: NAME_FIELD, id: u64, firstIndex: u64, nextIndex: u64, bytes: u64 })),
+});
+export type Sizes = codec.ValueOf<typeof SIZES>;
+export type LogSize = Sizes['sizes'][number];

@@ -1,26 +1,13 @@
 /**
- * Binary format of what Durable Streams adds to named logs. Texts are a `u8 length` and ASCII; what was not given is 0 or
- * empty. An operation is a `u8 kind`, the name of the log, and then:
- *
- *   create: the settings, the retention, u8 closed, the name of the source and if there is one u64 its id, u64 last index to inherit,
- *     u64 anchor and u64 sub-offset; the records.
- *     Settings: content type, u8 kind of expiry, u64 its seconds or milliseconds. Records: u32 count, each `u32 length, bytes`.
- *   append: media type, Stream-Seq, the producer's id and if there is one u64 epoch and u64 number, u64 expected next index,
- *     u64 expected origin, u8 closes, the records.
- *   part: u32 length of an operation that is too long for one command, u32 offset in it, u32 length, and so many of its bytes.
- *     The parts are consecutive commands, and the last gets the answer of the whole.
- *   retain: the retention, as in tiers.ts. delete, renew, expire: nothing.
- *
- * The value of every answer is the log's next index, and its first detail the log's id. Queries:
- *
- *   describe: name. Answer: u8 presence, and for a stream u64 id, first index, next index and deadline, u8 count of
- *     ancestors and for each u64 id and end index, u8 closed,
- *     the settings and the retention.
- *   due: u64 time. Answer: u8 whether any stream has a deadline, and names of streams whose deadline has come.
+ * Binary format of what Durable Streams adds to named logs. Each operation and query begins with a `u8 kind`. What was not given
+ * is 0 or empty. The value of the answer to an operation is the log's next index, and its first detail the log's id.
  */
-import { ByteReader, ByteWriter, badFrame } from '../../../service.ts';
-import { NAME, NAME_OR_NOTHING } from './names.ts';
-import { type Retention, readRetention, writeRetention } from './tiers.ts';
+
+import { type ByteReader, ByteWriter, codec } from '../../../service.ts';
+import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, RECORDS, readFields } from './names.ts';
+import { RETENTION } from './tiers.ts';
+
+const { ascii, custom, flag, list, struct, tagged, u32, u64, u8, union } = codec;
 
 export const STREAM_OPERATION = {
   create: 48,
@@ -64,19 +51,25 @@ export const STREAM_STATUS = {
 } as const;
 
 export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;
-const PRESENCE = { missing: 0, softDeleted: 1, present: 2 } as const;
+const PRESENCE = codec.choice(['missing', 'softDeleted', 'present']);
 /** A content type, a Stream-Seq, or the id of a producer. */
 export const TEXT = /^[ -~]{0,255}$/;
 
 const PART_BYTES = 1_000_000;
 
 /** What is fixed when a stream is created. */
-export interface Settings {
-  readonly contentType: string;
-  readonly expiry: number;
+const SETTINGS = {
+  contentType: ascii(TEXT),
+  expiry: u8,
   /** Seconds for EXPIRY.ttl, milliseconds since 1970 for EXPIRY.at. */
-  readonly expiryValue: number;
-}
+  expiryValue: u64,
+};
+export type Settings = codec.StructOf<typeof SETTINGS>;
+
+const withKnownExpiry = <Value extends Settings>(format: codec.Codec<Value>): codec.Codec<Value> =>
+  format.refuse('an unknown kind of expiry', ({ expiry }) => expiry > EXPIRY.at);
+
+export const STREAM_SETTINGS = withKnownExpiry(struct(SETTINGS));
 
 /** Those of a log that was not created as a stream. */
 export const DEFAULT_SETTINGS: Settings = {
@@ -85,14 +78,44 @@ export const DEFAULT_SETTINGS: Settings = {
   expiryValue: 0,
 };
 
-export interface Fork {
-  readonly source: string;
-  readonly sourceId: number;
-  readonly lastIndex: number;
+const FORK_POINT = struct({
+  sourceId: u64,
+  /** The last index to inherit. */
+  lastIndex: u64,
   /** The index at which the request's offset points, 0 if it had none. With `subOffset`, it tells a repeated request. */
-  readonly anchor: number;
-  readonly subOffset: number;
-}
+  anchor: u64,
+  subOffset: u64,
+});
+export type Fork = { readonly source: string } & codec.ValueOf<typeof FORK_POINT>;
+
+const FORK = custom<Fork | null>(
+  (reader) => {
+    const source = reader.ascii(NAME_OR_NOTHING);
+    return source === '' ? null : { source, ...FORK_POINT.read(reader) };
+  },
+  (writer, fork) => {
+    writer.ascii(fork?.source ?? '');
+    if (fork !== null) FORK_POINT.write(writer, fork);
+  },
+);
+
+const OPERATIONS = {
+  [STREAM_OPERATION.create]: struct({
+    log: NAME_FIELD,
+    settings: STREAM_SETTINGS,
+    retention: RETENTION,
+    closes: flag,
+    fork: FORK,
+    records: RECORDS,
+  }),
+  [STREAM_OPERATION.delete]: struct({ log: NAME_FIELD }),
+  [STREAM_OPERATION.renew]: struct({ log: NAME_FIELD }),
+  [STREAM_OPERATION.expire]: struct({ log: NAME_FIELD }),
+  [STREAM_OPERATION.retain]: struct({ log: NAME_FIELD, retention: RETENTION }),
+  /** Of an operation of `total` bytes, too many for one command. Parts are consecutive commands; the last gets the answer. */
+  [STREAM_OPERATION.part]: struct({ log: NAME_FIELD, total: u32, offset: u32, bytes: codec.bytes(u32) }),
+};
+const DECLARED = union(u8, OPERATIONS);
 
 export interface Producer {
   readonly id: string;
@@ -100,16 +123,7 @@ export interface Producer {
   readonly sequence: number;
 }
 
-export interface CreateStream {
-  readonly kind: typeof STREAM_OPERATION.create;
-  readonly log: string;
-  readonly settings: Settings;
-  readonly retention: Retention;
-  readonly closes: boolean;
-  readonly fork: Fork | null;
-  readonly records: readonly Uint8Array[];
-}
-
+/** It is written by hand, since there is one for every request. */
 export interface AppendToStream {
   readonly kind: typeof STREAM_OPERATION.append;
   readonly log: string;
@@ -123,26 +137,13 @@ export interface AppendToStream {
   readonly records: readonly Uint8Array[];
 }
 
-export interface Part {
-  readonly kind: typeof STREAM_OPERATION.part;
-  readonly log: string;
-  readonly total: number;
-  readonly offset: number;
-  readonly bytes: Uint8Array;
-}
-
-export type StreamOperation =
-  | Part
-  | CreateStream
-  | AppendToStream
-  | { readonly kind: typeof STREAM_OPERATION.retain; readonly log: string; readonly retention: Retention }
-  | { readonly kind: (typeof STREAM_OPERATION)['delete' | 'renew' | 'expire']; readonly log: string };
+export type StreamOperation = codec.ValueOf<typeof DECLARED> | AppendToStream;
+export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERATION.create }>;
+export type Part = Extract<StreamOperation, { kind: typeof STREAM_OPERATION.part }>;
 
 /** A stream with which a fork shares the records before `endIndex`. */
-export interface Ancestor {
-  readonly id: number;
-  readonly endIndex: number;
-}
+const ANCESTOR = struct({ id: u64, endIndex: u64 });
+export type Ancestor = codec.ValueOf<typeof ANCESTOR>;
 
 /** A fork refuses the offsets of remoter ancestors. */
 export const MAX_ANCESTORS = 64;
@@ -153,17 +154,21 @@ export const isOffsetOf = (
   { index, origin }: { readonly index: number; readonly origin: number },
 ): boolean => origin === 0 || origin === id || ancestors.some((one) => one.id === origin && index <= one.endIndex);
 
-export interface Description extends Settings {
-  readonly id: number;
-  /** The nearest first. */
-  readonly ancestors: readonly Ancestor[];
-  readonly firstIndex: number;
-  readonly nextIndex: number;
-  /** When it expires unless it is renewed, on the leader's clock; 0: never. */
-  readonly deadlineMillis: number;
-  readonly isClosed: boolean;
-  readonly retention: Retention;
-}
+const DESCRIBED = withKnownExpiry(
+  struct({
+    id: u64,
+    firstIndex: u64,
+    nextIndex: u64,
+    /** When it expires unless it is renewed, on the leader's clock; 0: never. */
+    deadlineMillis: u64,
+    /** The nearest first. */
+    ancestors: list(u8, ANCESTOR),
+    isClosed: flag,
+    ...SETTINGS,
+    retention: RETENTION,
+  }),
+);
+export type Description = codec.ValueOf<typeof DESCRIBED>;
 
 /** A content type without parameters, in lower case. */
 export function mediaTypeOf(contentType: string): string {
@@ -181,24 +186,22 @@ export const isStreamOperation = (operation: { readonly kind: number }): operati
   isStreamKind(operation.kind);
 
 export function encodeStreamOperation(operation: StreamOperation): Uint8Array {
-  const records = 'records' in operation ? operation.records : null;
-  const writer = new ByteWriter(records?.reduce((sum, { length }) => sum + 4 + length, 160) ?? 64);
+  if (operation.kind !== STREAM_OPERATION.append) return DECLARED.encode(operation);
+  const { producer, records } = operation;
+  const writer = new ByteWriter(records.reduce((sum, { length }) => sum + 4 + length, 160));
   writer.u8(operation.kind);
   writer.ascii(operation.log);
-  if (operation.kind === STREAM_OPERATION.create) writeCreate(writer, operation);
-  if (operation.kind === STREAM_OPERATION.append) writeAppend(writer, operation);
-  if (operation.kind === STREAM_OPERATION.retain) writeRetention(writer, operation.retention);
-  if (operation.kind === STREAM_OPERATION.part) {
-    for (const value of [operation.total, operation.offset, operation.bytes.length]) writer.u32(value);
-    writer.raw(operation.bytes);
+  writer.ascii(operation.mediaType);
+  writer.ascii(operation.streamSequence);
+  writer.ascii(producer?.id ?? '');
+  if (producer !== null) {
+    writer.u64(producer.epoch);
+    writer.u64(producer.sequence);
   }
-  if (records !== null) {
-    writer.u32(records.length);
-    for (const record of records) {
-      writer.u32(record.length);
-      writer.raw(record);
-    }
-  }
+  writer.u64(operation.at);
+  writer.u64(operation.origin);
+  writer.u8(Number(operation.closes));
+  RECORDS.write(writer, records);
   return writer.written();
 }
 
@@ -212,134 +215,32 @@ export function encodeParts(log: string, operation: Uint8Array): Uint8Array[] {
   return parts;
 }
 
-function writeCreate(writer: ByteWriter, { settings, retention, closes, fork }: CreateStream): void {
-  writeSettings(writer, settings);
-  writeRetention(writer, retention);
-  writer.u8(Number(closes));
-  writer.ascii(fork?.source ?? '');
-  if (fork !== null)
-    for (const value of [fork.sourceId, fork.lastIndex, fork.anchor, fork.subOffset]) writer.u64(value);
-}
-
-function writeAppend(writer: ByteWriter, append: AppendToStream): void {
-  const { producer } = append;
-  writer.ascii(append.mediaType);
-  writer.ascii(append.streamSequence);
-  writer.ascii(producer?.id ?? '');
-  if (producer !== null) {
-    writer.u64(producer.epoch);
-    writer.u64(producer.sequence);
-  }
-  writer.u64(append.at);
-  writer.u64(append.origin);
-  writer.u8(Number(append.closes));
-}
-
 /** Reads what follows the kind. */
 export function readStreamOperation(kind: StreamOperation['kind'], reader: ByteReader): StreamOperation {
+  if (kind !== STREAM_OPERATION.append) return readFields(OPERATIONS, kind, reader);
   const log = reader.ascii(NAME);
-  if (kind === STREAM_OPERATION.create) {
-    const [settings, retention] = [readSettings(reader), readRetention(reader)];
-    const [closes, source] = [reader.flag(), reader.ascii(NAME_OR_NOTHING)];
-    const fork =
-      source === ''
-        ? null
-        : { source, sourceId: reader.u64(), lastIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() };
-    return { kind, log, settings, retention, closes, fork, records: readRecords(reader) };
-  }
-  if (kind === STREAM_OPERATION.part)
-    return { kind, log, total: reader.u32(), offset: reader.u32(), bytes: reader.raw(reader.u32()) };
-  if (kind === STREAM_OPERATION.retain) return { kind, log, retention: readRetention(reader) };
-  if (kind !== STREAM_OPERATION.append) return { kind, log };
   const [mediaType, streamSequence, id] = [reader.ascii(TEXT), reader.ascii(TEXT), reader.ascii(TEXT)];
   const producer = id === '' ? null : { id, epoch: reader.u64(), sequence: reader.u64() };
   const [at, origin, closes] = [reader.u64(), reader.u64(), reader.flag()];
-  return { kind, log, mediaType, streamSequence, producer, at, origin, closes, records: readRecords(reader) };
+  return { kind, log, mediaType, streamSequence, producer, at, origin, closes, records: RECORDS.read(reader) };
 }
 
-function readRecords(reader: ByteReader): Uint8Array[] {
-  const records: Uint8Array[] = [];
-  for (let left = reader.u32(); left > 0; left--) records.push(reader.raw(reader.u32()));
-  return records;
-}
-
-export function writeSettings(writer: ByteWriter, { contentType, expiry, expiryValue }: Settings): void {
-  writer.ascii(contentType);
-  writer.u8(expiry);
-  writer.u64(expiryValue);
-}
-
-export function readSettings(reader: ByteReader): Settings {
-  const settings = { contentType: reader.ascii(TEXT), expiry: reader.u8(), expiryValue: reader.u64() };
-  if (settings.expiry > EXPIRY.at) throw badFrame('an unknown kind of expiry');
-  return settings;
-}
-
-export function encodeDescribe(log: string): Uint8Array {
-  const writer = new ByteWriter(2 + log.length);
-  writer.u8(STREAM_QUERY.describe);
-  writer.ascii(log);
-  return writer.written();
-}
+export const DESCRIBE_QUERY = tagged(STREAM_QUERY.describe, NAME_FIELD);
 
 export type Absence = 'missing' | 'softDeleted';
 
-export function encodeDescription(description: Description | Absence): Uint8Array {
-  if (typeof description === 'string') return Uint8Array.of(PRESENCE[description]);
-  const { id, ancestors, firstIndex, nextIndex, deadlineMillis, isClosed } = description;
-  const writer = new ByteWriter(96);
-  writer.u8(PRESENCE.present);
-  for (const value of [id, firstIndex, nextIndex, deadlineMillis]) writer.u64(value);
-  writer.u8(ancestors.length);
-  for (const value of ancestors.flatMap((one) => [one.id, one.endIndex])) writer.u64(value);
-  writer.u8(Number(isClosed));
-  writeSettings(writer, description);
-  writeRetention(writer, description.retention);
-  return writer.written();
-}
+export const DESCRIPTION = custom<Description | Absence>(
+  (reader) => {
+    const presence = PRESENCE.read(reader);
+    return presence === 'present' ? DESCRIBED.read(reader) : presence;
+  },
+  (writer, description) => {
+    PRESENCE.write(writer, typeof description === 'string' ? description : 'present');
+    if (typeof description !== 'string') DESCRIBED.write(writer, description);
+  },
+);
 
-export function decodeDescription(answer: Uint8Array): Description | Absence {
-  const reader = new ByteReader(answer);
-  const presence = reader.u8();
-  if (presence !== PRESENCE.present) return presence === PRESENCE.missing ? 'missing' : 'softDeleted';
-  const [id, firstIndex, nextIndex, deadlineMillis] = [reader.u64(), reader.u64(), reader.u64(), reader.u64()];
-  const ancestors = Array.from({ length: reader.u8() }, () => ({ id: reader.u64(), endIndex: reader.u64() }));
-  const isClosed = reader.flag();
-  return {
-    id,
-    ancestors,
-    firstIndex,
-    nextIndex,
-    deadlineMillis,
-    isClosed,
-    ...readSettings(reader),
-    retention: readRetention(reader),
-  };
-}
-
-export interface Due {
-  readonly hasDeadlines: boolean;
-  readonly names: readonly string[];
-}
-
-export function encodeDueQuery(timeMillis: number): Uint8Array {
-  const writer = new ByteWriter(9);
-  writer.u8(STREAM_QUERY.due);
-  writer.u64(timeMillis);
-  return writer.written();
-}
-
-export function encodeDue({ hasDeadlines, names }: Due): Uint8Array {
-  const writer = new ByteWriter(256);
-  writer.u8(Number(hasDeadlines));
-  for (const name of names) writer.ascii(name);
-  return writer.written();
-}
-
-export function decodeDue(answer: Uint8Array): Due {
-  const reader = new ByteReader(answer);
-  const hasDeadlines = reader.flag();
-  const names: string[] = [];
-  while (!reader.isAtEnd) names.push(reader.ascii(NAME));
-  return { hasDeadlines, names };
-}
+/** Asks for the streams whose deadline has come at this time. `hasDeadlines`: whether any stream has one. */
+export const DUE_QUERY = tagged(STREAM_QUERY.due, u64);
+export const DUE = struct({ hasDeadlines: flag, names: NAMES });
+export type Due = codec.ValueOf<typeof DUE>;

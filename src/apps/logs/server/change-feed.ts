@@ -1,6 +1,6 @@
 /** Tells clients which logs have changed, so that one request can wait for any number of logs. */
 import { type Caller, randomHex } from '../../../service.ts';
-import { type Changes, type ChangesQuery, encodeChanges } from '../format/changes.ts';
+import { CHANGES, type Changes, type ChangesQuery } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import { RecentChanges } from './recent-changes.ts';
 import type { Waiters } from './waiters.ts';
@@ -45,7 +45,7 @@ export class ChangeFeed {
         },
         isFinal: ({ logs }) => logs?.length !== 0,
       });
-      return encodeChanges(changes);
+      return CHANGES.encode(changes);
     } finally {
       this.#count(prefix.length, -1);
     }

@@ -10,11 +10,9 @@ import {
   type ServiceStatus,
   systemClock,
 } from '../../../service.ts';
-import { decodeCatalog, encodeCatalogQuery } from '../format/catalog.ts';
-import { CHANGES_QUERY, decodeChangesQuery } from '../format/changes.ts';
-import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
-import { decodeRead, QUERY } from '../format/queries.ts';
-import { decodeDue, encodeDueQuery, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
+import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
+import { CHANGES_QUERY, decodeCatalog, decodeRead, encodeCatalogQuery, QUERY } from '../format/queries.ts';
+import { DUE, DUE_QUERY, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { groupSummary } from './group-summary.ts';
 import { type LogHost, logHost } from './host.ts';
@@ -78,9 +76,9 @@ export class LogServer implements Service {
       case QUERY.read:
         return this.#reads.read(decodeRead(query), caller);
       case GROUP_QUERY.offer:
-        return this.#consumers.offer(decodeOfferQuery(query), caller);
-      case CHANGES_QUERY:
-        return this.#feed.read(decodeChangesQuery(query), caller);
+        return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
+      case QUERY.changes:
+        return this.#feed.read(CHANGES_QUERY.decode(query), caller);
       default:
         return null;
     }
@@ -115,7 +113,7 @@ export class LogServer implements Service {
   async wake(): Promise<void> {
     const { readApplied, loggedMillis, sender } = this.#host;
     this.#isSweepPlanned = false;
-    const { hasDeadlines, names } = decodeDue(await readApplied(encodeDueQuery(loggedMillis())));
+    const { hasDeadlines, names } = DUE.decode(await readApplied(DUE_QUERY.encode(loggedMillis())));
     const expire = (log: string) => sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.expire, log }), false);
     await Promise.all(names.map(expire));
     if (hasDeadlines) this.#planSweep();

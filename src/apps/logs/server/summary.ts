@@ -4,7 +4,7 @@
  */
 
 import { type Clock, idleClock } from '../../../service.ts';
-import { decodeSurvey, encodeSurveyQuery, type LogSize, MAX_SURVEYED_LOGS, TOP_LOGS } from '../format/survey.ts';
+import { type LogSize, MAX_MEASURED_LOGS, SIZES, SIZES_QUERY, TOP_LOGS } from '../format/queries.ts';
 import type { Ask } from './host.ts';
 import type { LogFigures, LogsStatus } from './status.ts';
 
@@ -76,8 +76,8 @@ export class LogSummary {
   async #refresh(): Promise<void> {
     const pass = this.#pass;
     if (pass.after === '') Object.assign(pass, { bytes: 0, isOutdated: false });
-    const query = encodeSurveyQuery({ after: pass.after, names: this.#takeCandidates() });
-    const { count, sliceBytes, last, sizes } = decodeSurvey(await this.#ask(query));
+    const query = SIZES_QUERY.encode({ after: pass.after, names: this.#takeCandidates() });
+    const { count, sliceBytes, last, sizes } = SIZES.decode(await this.#ask(query));
     pass.bytes += sliceBytes;
     pass.after = last;
     this.#hasPassed ||= last === '';
@@ -102,7 +102,7 @@ export class LogSummary {
       for (const name of list.split(' ')) if (name !== '') counts.set(name, (counts.get(name) ?? 0) + 1);
     this.#sample = { lists: [], stride: 1, seen: 0 };
     const shown = [...this.#status.largest, ...this.#status.busiest].map(({ name }) => name);
-    const changed = [...counts].sort(([, one], [, other]) => other - one).slice(0, MAX_SURVEYED_LOGS - shown.length);
+    const changed = [...counts].sort(([, one], [, other]) => other - one).slice(0, MAX_MEASURED_LOGS - shown.length);
     return [...new Set([...shown, ...changed.map(([name]) => name)])];
   }
 

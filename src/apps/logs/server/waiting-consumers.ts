@@ -4,7 +4,7 @@
  * consumer that has gone must not use up a delivery.
  */
 import type { Caller, Clock } from '../../../service.ts';
-import { decodeOffer, encodeOffer, encodeOfferQuery, type Offer, type OfferQuery } from '../format/groups.ts';
+import { OFFER, OFFER_QUERY, type Offer, type OfferQuery } from '../format/groups.ts';
 import type { LogHost } from './host.ts';
 import { MAX_WAITERS, type Waiters } from './waiters.ts';
 
@@ -37,9 +37,9 @@ export class WaitingConsumers {
 
   /** Resolves with an encoded `Offer`, which offers nothing if the time is up. */
   async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
-    const question = encodeOfferQuery({ ...query, nowMillis: this.#clock.wallMillis() });
+    const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.wallMillis() });
     const answer = await this.#host.read(question, caller.timeoutMillis);
-    const first = decodeOffer(answer);
+    const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
     // It waits for a name that no log can have, so that only its queue wakes it.
     const ticket = `consumer ${++this.#lastTicket}`;
@@ -53,9 +53,9 @@ export class WaitingConsumers {
     queue.join(consumer);
     const wait = { logs: [ticket], millis: query.waitMillis, caller, attempt: async () => outcome !== null };
     await this.#waiters.until({ ...wait, isFinal: (isWoken) => isWoken }).finally(() => queue.leave(consumer));
-    if (outcome === null) return encodeOffer({ ...first, ready: 0, exhausted: [] });
+    if (outcome === null) return OFFER.encode({ ...first, ready: 0, exhausted: [] });
     if ('error' in outcome) throw outcome.error;
-    return encodeOffer(outcome.offer);
+    return OFFER.encode(outcome.offer);
   }
 
   /** Whether `changed` has nothing to do. */
@@ -71,7 +71,7 @@ export class WaitingConsumers {
     const { log, id } = query;
     const queues = this.#queues.get(log) ?? new Map<number, Queue>();
     const ask = async (nowMillis: number): Promise<Offer | null> =>
-      decodeOffer(await this.#host.readApplied(encodeOfferQuery({ ...query, nowMillis })));
+      OFFER.decode(await this.#host.readApplied(OFFER_QUERY.encode({ ...query, nowMillis })));
     const queue: Queue =
       queues.get(id) ??
       new Queue(ask, this.#clock, () => {

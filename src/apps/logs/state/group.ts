@@ -6,12 +6,11 @@ import type { ByteReader, ByteWriter } from '../../../service.ts';
 import {
   type Delivered,
   GROUP_OPERATION,
+  GROUP_SETTINGS,
   type GroupSettings,
   type GroupStatus,
   type Offer,
-  readSettings,
   type Settle,
-  writeSettings,
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
 
@@ -139,7 +138,7 @@ export class Group {
     writer.u64(this.id);
     writer.ascii(this.name);
     writer.u64(this.#nextIndex);
-    writeSettings(writer, this.settings);
+    GROUP_SETTINGS.write(writer, this.settings);
     writer.u64(this.#taken);
     writer.u64(this.#deadLetters);
     for (const [index, { deliveries, token, dueMillis, isRefused }] of this.#pending) {
@@ -150,7 +149,7 @@ export class Group {
 
   /** Reads what `write` wrote, up to the end of `reader`. */
   static read(reader: ByteReader): Group {
-    const group = new Group(reader.u64(), reader.ascii(NAME), reader.u64(), readSettings(reader));
+    const group = new Group(reader.u64(), reader.ascii(NAME), reader.u64(), GROUP_SETTINGS.read(reader));
     group.#taken = reader.u64();
     group.#deadLetters = reader.u64();
     while (!reader.isAtEnd) {

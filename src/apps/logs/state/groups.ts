@@ -1,23 +1,26 @@
 /** The consumer groups of all logs. A log without groups costs nothing here. */
+
 import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
-  decodeOfferQuery,
-  encodeDelivery,
-  encodeGroupStatus,
-  encodeLagging,
-  encodeOffer,
+  DELIVERY,
+  DELIVERY_QUERY,
   FROM_END,
+  GROUP_FIGURES,
   GROUP_OPERATION,
   GROUP_QUERY,
   GROUP_STATUS,
+  GROUP_STATUS_QUERY,
   type GroupOperation,
   type GroupSettings,
+  LAGGING,
   type Lagging,
   type MoveDeadLetter,
+  OFFER,
+  OFFER_QUERY,
   type Open,
 } from '../format/groups.ts';
-import { NAME } from '../format/names.ts';
+import { NAME, NAMES } from '../format/names.ts';
 import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
 import { Group, type Span } from './group.ts';
 
@@ -78,27 +81,26 @@ export class Groups {
   }
 
   answer(query: Uint8Array): Uint8Array {
-    if (query[0] === GROUP_QUERY.lagging) return encodeLagging(this.#lagging());
+    if (query[0] === GROUP_QUERY.lagging) return LAGGING.encode(this.#lagging());
     const reader = new ByteReader(query);
     const [kind, log] = [reader.u8(), reader.ascii(NAME)];
     const { id: logId, isClosed, records } = this.#logs.at(log);
     switch (kind) {
       case GROUP_QUERY.offer: {
-        const { id, nowMillis } = decodeOfferQuery(query);
+        const { id, nowMillis } = OFFER_QUERY.decode(query);
         const group = this.#withId(log, id);
-        if (group === undefined) return encodeOffer(null);
+        if (group === undefined) return OFFER.encode(null);
         const isOver = isClosed && group.lag(records) === 0;
-        return encodeOffer({ logId, isOver, ...group.offer(records, nowMillis) });
+        return OFFER.encode({ logId, isOver, ...group.offer(records, nowMillis) });
       }
-      case GROUP_QUERY.delivery:
-        return encodeDelivery(this.#withId(log, reader.u64())?.delivery(reader.u64()) ?? []);
-      case GROUP_QUERY.names: {
-        const writer = new ByteWriter(256);
-        for (const { name } of this.#byLog.get(log) ?? []) writer.ascii(name);
-        return writer.written();
+      case GROUP_QUERY.delivery: {
+        const { id, token } = DELIVERY_QUERY.decode(query);
+        return DELIVERY.encode(this.#withId(log, id)?.delivery(token) ?? []);
       }
+      case GROUP_QUERY.names:
+        return NAMES.encode((this.#byLog.get(log) ?? []).map(({ name }) => name));
       case GROUP_QUERY.status:
-        return encodeGroupStatus(this.#named(log, reader.ascii(NAME))?.status(records) ?? null);
+        return GROUP_FIGURES.encode(this.#named(log, GROUP_STATUS_QUERY.decode(query).group)?.status(records) ?? null);
       default:
         throw new Error(`the named logs have no query ${kind}`);
     }

@@ -1,14 +1,11 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
 import { ByteReader, ByteWriter, type StateMachine } from '../../../service.ts';
-import { encodeCatalog } from '../format/catalog.ts';
 import { isGroupKind } from '../format/groups.ts';
-import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
-import { encodePlan, readPlanQuery } from '../format/plans.ts';
-import { QUERY } from '../format/queries.ts';
-import { encodeDescription, encodeDue, STREAM_QUERY } from '../format/streams.ts';
-import { encodeSurvey, readSurveyQuery, SURVEY_QUERY } from '../format/survey.ts';
-import { writeRetention } from '../format/tiers.ts';
+import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
+import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
+import { CATALOG, LIST_QUERY, LOG_STATUS, QUERY, SIZES, SIZES_QUERY, STATUS_QUERY } from '../format/queries.ts';
+import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
 import { survey } from './survey.ts';
 import { LogTable } from './table.ts';
 import { pageOf } from './tiers/page.ts';
@@ -24,8 +21,7 @@ export function namedLogsOf(table: LogTable): StateMachine {
   return {
     apply: (command, context) =>
       encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
-    read: (query) =>
-      isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, new ByteReader(query), query.length),
+    read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
     requiredServices: ['logs'],
     report: () => ({ logs: table.takeChanged() }),
     snapshot: () => table.snapshot(),
@@ -33,25 +29,26 @@ export function namedLogsOf(table: LogTable): StateMachine {
   };
 }
 
-function answer(table: LogTable, query: ByteReader, length: number): Uint8Array {
-  const kind = query.u8();
+function answer(table: LogTable, query: Uint8Array): Uint8Array {
+  const reader = new ByteReader(query);
+  const kind = reader.u8();
   switch (kind) {
     case QUERY.read:
-      return read(table, query);
+      return read(table, reader);
     case QUERY.status:
-      return status(table, query);
+      return status(table, STATUS_QUERY.decode(query));
     case QUERY.list:
-      return list(table, query.ascii(NAME_OR_NOTHING), query.ascii(NAME_OR_NOTHING));
-    case SURVEY_QUERY:
-      return encodeSurvey(survey(table, readSurveyQuery(query, length)));
+      return list(table, LIST_QUERY.decode(query));
+    case QUERY.sizes:
+      return SIZES.encode(survey(table, SIZES_QUERY.decode(query)));
     case STREAM_QUERY.describe:
-      return encodeDescription(table.streams.describe(query.ascii(NAME)));
+      return DESCRIPTION.encode(table.streams.describe(DESCRIBE_QUERY.decode(query)));
     case STREAM_QUERY.due:
-      return encodeDue(table.streams.due(query.u64()));
+      return DUE.encode(table.streams.due(DUE_QUERY.decode(query)));
     case QUERY.catalog:
-      return encodeCatalog(table.ledger.catalog);
+      return CATALOG.encode(table.ledger.catalog);
     case QUERY.plan:
-      return encodePlan(plan(table, readPlanQuery(query)));
+      return encodePlan(plan(table, PLAN_QUERY.decode(query)));
     default:
       throw new Error(`the named logs have no query ${kind}`);
   }
@@ -67,16 +64,13 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   return pageOf(records, head.written(), from, query.u32());
 }
 
-function status(table: LogTable, query: ByteReader): Uint8Array {
-  const { records, fence, cursors } = table.at(query.ascii(NAME));
-  const writer = new ByteWriter(256);
-  for (const value of [records.firstIndex, records.nextIndex, fence, records.byteLength]) writer.u64(value);
-  writeRetention(writer, records.retention);
-  for (const [name, position] of cursors) writeCursor(writer, { name, position });
-  return writer.written();
+function status(table: LogTable, log: string): Uint8Array {
+  const { records, fence, cursors } = table.at(log);
+  const { firstIndex, nextIndex, byteLength: bytes, retention } = records;
+  return LOG_STATUS.encode({ firstIndex, lastIndex: nextIndex - 1, fence, bytes, retention, cursors });
 }
 
-function list(table: LogTable, prefix: string, after: string): Uint8Array {
+function list(table: LogTable, { prefix, after }: { prefix: string; after: string }): Uint8Array {
   const writer = new ByteWriter(1024);
   let left = MAX_LISTED;
   for (const name of table.namesFrom(after < prefix ? prefix : `${after}\0`)) {

@@ -5,15 +5,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../../service.ts';
 import { RECORD_HEADER_BYTES } from '../format/records.ts';
-import {
-  type Cut,
-  type Extent,
-  KEEP_ALL,
-  readExtents,
-  readRetention,
-  writeExtents,
-  writeRetention,
-} from '../format/tiers.ts';
+import { type Cut, EXTENTS, type Extent, KEEP_ALL, RETENTION } from '../format/tiers.ts';
 import { Extents } from './tiers/extents.ts';
 import type { Ledger } from './tiers/ledger.ts';
 import { Tail } from './tiers/tail.ts';
@@ -163,8 +155,8 @@ export class Records {
   /** Writes all but the records of the tail, which `snapshot` yields. */
   describe(writer: ByteWriter): void {
     writer.u64(this.#firstIndex);
-    writeRetention(writer, this.retention);
-    writeExtents(writer, this.extents.slice());
+    RETENTION.write(writer, this.retention);
+    EXTENTS.write(writer, this.extents.slice());
     writer.u64(this.tail.firstIndex);
     writer.u32(this.tail.chunkCount);
   }
@@ -176,8 +168,8 @@ export class Records {
   /** Fills a new object from what `describe` wrote. `next` returns the pieces of `snapshot`. Throws if they are damaged. */
   restore(reader: ByteReader, next: () => Uint8Array): void {
     this.#firstIndex = reader.u64();
-    this.retention = readRetention(reader);
-    this.extents.replace(0, 0, readExtents(reader));
+    this.retention = RETENTION.read(reader);
+    this.extents.replace(0, 0, EXTENTS.read(reader));
     this.#fillTail(reader.u64(), repeat(reader.u32(), next));
   }
 

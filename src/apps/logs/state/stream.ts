@@ -1,15 +1,7 @@
 /** What a log has beyond its records if it was created as a stream, or was ever used like one. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME } from '../format/names.ts';
-import {
-  EXPIRY,
-  graceMillis,
-  mediaTypeOf,
-  readSettings,
-  type Settings,
-  TEXT,
-  writeSettings,
-} from '../format/streams.ts';
+import { EXPIRY, graceMillis, mediaTypeOf, type Settings, STREAM_SETTINGS, TEXT } from '../format/streams.ts';
 import { Producers } from './producers.ts';
 
 export interface Parentage {
@@ -63,7 +55,7 @@ export class Stream {
     const writer = new ByteWriter(128);
     writer.ascii(this.name);
     writer.u64(this.id);
-    writeSettings(writer, this.settings);
+    STREAM_SETTINGS.write(writer, this.settings);
     writer.u8(Number(parentage !== null));
     if (parentage !== null)
       for (const value of [parentage.sourceId, parentage.endIndex, parentage.anchor, parentage.subOffset])
@@ -78,7 +70,7 @@ export class Stream {
 
   static decode(piece: Uint8Array): Stream {
     const reader = new ByteReader(piece);
-    const [name, id, settings] = [reader.ascii(NAME), reader.u64(), readSettings(reader)];
+    const [name, id, settings] = [reader.ascii(NAME), reader.u64(), STREAM_SETTINGS.read(reader)];
     const parentage = reader.flag()
       ? { sourceId: reader.u64(), endIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() }
       : null;

@@ -1,8 +1,8 @@
 /** Measures a bounded number of logs, so that no command waits long behind it. */
-import { type LogSize, SLICE_LOGS, type Survey, type SurveyQuery, TOP_LOGS } from '../format/survey.ts';
+import { type LogSize, type Sizes, type SizesQuery, SLICE_LOGS, TOP_LOGS } from '../format/queries.ts';
 import type { LogTable } from './table.ts';
 
-export function survey(table: LogTable, { after, names }: SurveyQuery): Survey {
+export function survey(table: LogTable, { after, names }: SizesQuery): Sizes {
   const sizeOf = (name: string): LogSize => {
     const { id, records } = table.at(name);
     return { name, id, firstIndex: records.firstIndex, nextIndex: records.nextIndex, bytes: records.byteLength };

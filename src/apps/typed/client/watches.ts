@@ -4,7 +4,7 @@
  */
 import { type LogService, onAbort } from '../../../service.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from '../../logs/client/long-polls.ts';
-import { ANY_CHANGE, asKey, decodeWatchReply, encodeWatchRequest, NO_HASH, type WatchReply } from '../format/watch.ts';
+import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
 
 /** A quarter of the queries that a link takes. */
@@ -86,8 +86,8 @@ export class Watches {
     const request = ++this.#lastSent;
     const poll: LongPoll<WatchReply> = {
       key: '',
-      query: (waitMillis) => encodeWatchRequest({ waitMillis, knownHash, query }),
-      decode: decodeWatchReply,
+      query: (waitMillis) => WATCH_REQUEST.encode({ waitMillis, knownHash, query }),
+      decode: WATCH_REPLY.decode,
       isIdle: ({ hash }) => hash === knownHash,
     };
     const reply =
@@ -102,10 +102,10 @@ export class Watches {
 function anyChange(): ChangeRequest {
   let knownHash = NO_HASH;
   return {
-    query: () => encodeWatchRequest({ waitMillis: WAIT_MILLIS, knownHash, query: ANY_CHANGE }),
+    query: () => WATCH_REQUEST.encode({ waitMillis: WAIT_MILLIS, knownHash, query: ANY_CHANGE }),
     changedKeys(answer) {
       const before = knownHash;
-      knownHash = decodeWatchReply(answer).hash;
+      knownHash = WATCH_REPLY.decode(answer).hash;
       return knownHash === before ? [] : null;
     },
   };

@@ -1,11 +1,8 @@
-/**
- * Binary format of watched queries. The worker answers them; the state machine sees only the query inside.
- *
- *   request: `u8 kind`, `u32 waitMillis`, the hash of the answer that the caller has, and an encoded query.
- *   reply: the hash of the present answer, and that answer unless the caller has it.
- */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+/** Binary format of watched queries. The worker answers them; the state machine sees only the query inside. */
+import { codec } from '../../../service.ts';
 import { TYPED_QUERY } from './calls.ts';
+
+const { custom, rest, struct, tagged, u32 } = codec;
 
 /** SHA-256. A hash, unlike a counter, means the same on every worker, and after a restart or a deploy. */
 const HASH_BYTES = 32;
@@ -15,41 +12,18 @@ export const NO_HASH = '\0'.repeat(HASH_BYTES);
 /** In place of a query. Its answer changes whenever the worker has applied commands, and differs between workers. */
 export const ANY_CHANGE = new Uint8Array(0);
 
-export interface WatchRequest {
-  /** For how long the worker may wait for another answer than `knownHash`. */
-  readonly waitMillis: number;
-  readonly knownHash: string;
-  readonly query: Uint8Array;
-}
-
-export interface WatchReply {
-  readonly hash: string;
-  /** Empty if the caller has it. */
-  readonly answer: Uint8Array;
-}
-
 export const asKey = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 
-export function encodeWatchRequest({ waitMillis, knownHash, query }: WatchRequest): Uint8Array {
-  const writer = new ByteWriter(5 + HASH_BYTES + query.length);
-  writer.u8(TYPED_QUERY.watch);
-  writer.u32(waitMillis);
-  writer.raw(Buffer.from(knownHash, 'latin1'));
-  writer.raw(query);
-  return writer.written();
-}
+const HASH = custom(
+  (reader) => asKey(reader.raw(HASH_BYTES)),
+  (writer, hash) => writer.raw(Buffer.from(hash, 'latin1')),
+);
 
-/** The query is a view of `bytes`. */
-export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
-  const reader = new ByteReader(bytes, 1);
-  return { waitMillis: reader.u32(), knownHash: asKey(reader.raw(HASH_BYTES)), query: bytes.subarray(5 + HASH_BYTES) };
-}
+/** `waitMillis`: for how long the worker may wait for another answer than the one with `knownHash`. */
+export const WATCH_REQUEST = tagged(TYPED_QUERY.watch, struct({ waitMillis: u32, knownHash: HASH, query: rest }));
+export type WatchRequest = codec.ValueOf<typeof WATCH_REQUEST>;
 
-export const encodeWatchReply = ({ hash, answer }: WatchReply): Uint8Array =>
-  Buffer.concat([Buffer.from(hash, 'latin1'), answer]);
-
-export const decodeWatchReply = (bytes: Uint8Array): WatchReply => ({
-  hash: asKey(bytes.subarray(0, HASH_BYTES)),
-  answer: bytes.subarray(HASH_BYTES),
-});
+/** The present answer and its hash. `answer` is empty if the caller has it. */
+export const WATCH_REPLY = struct({ hash: HASH, answer: rest });
+export type WatchReply = codec.ValueOf<typeof WATCH_REPLY>;

@@ -2,8 +2,8 @@
 
 import { FULL_SHARE, type Service, type WorkerContext } from '../../../service.ts';
 import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
-import { decodeWatchRequest } from '../format/watch.ts';
-import { decodeFired, FIRE_TIMERS } from '../timers/format.ts';
+import { WATCH_REQUEST } from '../format/watch.ts';
+import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimerFigures, timersStatus } from '../timers/status.ts';
 import { WatchedQueries } from './watched-queries.ts';
 
@@ -25,7 +25,7 @@ export function queriesService(worker: Pick<WorkerContext, 'read' | 'barrier' | 
   };
   return {
     read(query, caller) {
-      if (query[0] === TYPED_QUERY.watch) return watched.read(decodeWatchRequest(query), caller);
+      if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
       return query[0] === TYPED_QUERY.check ? check(query, caller.timeoutMillis) : null;
     },
     applied(hasChanged) {
@@ -49,7 +49,7 @@ export function timersService(worker: WorkerContext): Service {
     const entries = Array.from({ length: hasBacklog && !evenIfFull ? ENTRIES_FOR_BACKLOG : 1 }, () => FIRE);
     const last = (await worker.client.proposeBatch(entries, { evenIfFull })).results.at(-1);
     if (!(last instanceof Uint8Array)) throw last;
-    const { nowMillis, nextMillis } = decodeFired(last);
+    const { nowMillis, nextMillis } = FIRED.decode(last);
     hasBacklog = nextMillis !== null && nextMillis < nowMillis;
     failure = null;
   };

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { type Caller, randomHex, type WorkerContext } from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
-import { asKey, encodeWatchReply, type WatchRequest } from '../format/watch.ts';
+import { asKey, WATCH_REPLY, type WatchRequest } from '../format/watch.ts';
 
 interface Evaluation {
   readonly hash: string;
@@ -46,7 +46,7 @@ class SharedQuery {
     const hash = hashOf(answer);
     if (hash !== this.#hash) this.#wake();
     this.#hash = hash;
-    return { hash, reply: encodeWatchReply({ hash, answer }) };
+    return { hash, reply: WATCH_REPLY.encode({ hash, answer }) };
   }
 }
 
@@ -81,7 +81,7 @@ export class WatchedQueries {
         },
         isFinal: ({ hash }) => hash !== knownHash,
       });
-      return hash === knownHash ? encodeWatchReply({ hash, answer: new Uint8Array(0) }) : reply;
+      return hash === knownHash ? WATCH_REPLY.encode({ hash, answer: new Uint8Array(0) }) : reply;
     } finally {
       if (shared !== undefined && --shared.requests === 0) this.#queries.delete(key);
     }

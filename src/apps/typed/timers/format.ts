@@ -1,77 +1,42 @@
-/**
- * The bytes of timers. Numbers are little-endian; a text is a u32 count of bytes and UTF-16LE, which keeps every string as it is.
- *
- *     Fire command:   u8 201. Its result: u64 the entry's timestamp, u64 when the next timer is due (0 without one).
- *     Snapshot head:  u8 version 1, u64 timers ever set, u64 of those failed, u64 of those pending, u64 of those suspected.
- *     Further pieces: pending timers in firing order, each u64 due time, u64 sequence, text command, u8 has an id, [text id],
- *                     u32 length, input.
- */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+/** The bytes of timers: the result of the command that fires them, and their part of a snapshot. */
+import { codec } from '../../../service.ts';
 import type { Timer } from './queue.ts';
+
+const { bytes, nullable, struct, tagged, u32, u64 } = codec;
 
 /** The kind of a command that only brings the time into the log. It does no harm if it comes early or twice. */
 export const FIRE_TIMERS = 201;
 
 const VERSION = 1;
 
-export interface Fired {
-  readonly nowMillis: number;
-  readonly nextMillis: number | null;
-}
-
-export interface Head {
-  readonly set: number;
-  readonly failed: number;
-  readonly pending: number;
-  readonly suspects: number;
-}
-
-export function encodeFired({ nowMillis, nextMillis }: Fired): Uint8Array {
-  const writer = new ByteWriter(16);
-  writer.u64(nowMillis);
-  writer.u64(nextMillis ?? 0);
-  return writer.written();
-}
-
-export function decodeFired(bytes: Uint8Array): Fired {
-  const reader = new ByteReader(bytes);
-  return { nowMillis: reader.u64(), nextMillis: reader.u64() || null };
-}
-
-export function encodeHead({ set, failed, pending, suspects }: Head): Uint8Array {
-  const writer = new ByteWriter(33);
-  writer.u8(VERSION);
-  for (const count of [set, failed, pending, suspects]) writer.u64(count);
-  return writer.written();
-}
-
-export function decodeHead(bytes: Uint8Array): Head {
-  const reader = new ByteReader(bytes);
-  const version = reader.u8();
-  if (version !== VERSION) throw new Error(`the snapshot has timers of format ${version}; upgrade scriptorium`);
-  return { set: reader.u64(), failed: reader.u64(), pending: reader.u64(), suspects: reader.u64() };
-}
-
-export function writeTimer(writer: ByteWriter, { dueMillis, sequence, command, id, input }: Timer): void {
-  writer.u64(dueMillis);
-  writer.u64(sequence);
-  writeBytes(writer, Buffer.from(command, 'utf16le'));
-  writer.u8(Number(id !== null));
-  if (id !== null) writeBytes(writer, Buffer.from(id, 'utf16le'));
-  writeBytes(writer, input);
-}
-
-export const readTimer = (reader: ByteReader): Timer => ({
-  dueMillis: reader.u64(),
-  sequence: reader.u64(),
-  command: readText(reader),
-  id: reader.flag() ? readText(reader) : null,
-  input: reader.raw(reader.u32()),
+export const FIRED = struct({
+  /** The timestamp of the entry. */
+  nowMillis: u64,
+  /** When the next timer is due; null without one. */
+  nextMillis: u64.convert(
+    (millis) => millis || null,
+    (millis) => millis ?? 0,
+  ),
 });
 
-function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
-  writer.u32(bytes.length);
-  writer.raw(bytes);
-}
+/** The first piece in a snapshot: how many timers were ever set, and how many of those have failed, are pending or suspected. */
+export const HEAD = tagged(
+  VERSION,
+  struct({ set: u64, failed: u64, pending: u64, suspects: u64 }),
+  'the snapshot has timers of another format; upgrade scriptorium',
+);
 
-const readText = (reader: ByteReader): string => Buffer.from(reader.raw(reader.u32())).toString('utf16le');
+/** UTF-16LE keeps every string as it is. */
+const TEXT = bytes(u32).convert(
+  (text) => Buffer.from(text).toString('utf16le'),
+  (text) => Buffer.from(text, 'utf16le'),
+);
+
+/** The further pieces hold the pending timers, in firing order. */
+export const TIMER: codec.Codec<Timer> = struct({
+  dueMillis: u64,
+  sequence: u64,
+  command: TEXT,
+  id: nullable(TEXT),
+  input: bytes(u32),
+});

@@ -1,6 +1,6 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
-import { decodeHead, encodeFired, encodeHead, readTimer, writeTimer } from './format.ts';
+import { FIRED, HEAD, TIMER } from './format.ts';
 import { type QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerFigures } from './status.ts';
 
@@ -110,7 +110,7 @@ export class TimerTable {
 
   /** The result of a `FIRE_TIMERS` command. */
   fired(nowMillis: number): Uint8Array {
-    return encodeFired({ nowMillis, nextMillis: this.#queue.first?.dueMillis ?? null });
+    return FIRED.encode({ nowMillis, nextMillis: this.#queue.first?.dueMillis ?? null });
   }
 
   /** 8 characters. */
@@ -119,10 +119,10 @@ export class TimerTable {
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    yield encodeHead({ set: this.#set, failed: this.#failed, pending: this.#queue.size, suspects: this.#suspects });
+    yield HEAD.encode({ set: this.#set, failed: this.#failed, pending: this.#queue.size, suspects: this.#suspects });
     let writer = new ByteWriter(1024);
     for (const timer of this.#queue.sorted()) {
-      writeTimer(writer, timer);
+      TIMER.write(writer, timer);
       if (writer.length < PIECE_BYTES) continue;
       yield writer.written();
       writer = new ByteWriter(1024);
@@ -137,10 +137,10 @@ export class TimerTable {
       if (done === true) throw new Error('the snapshot ends within its timers');
       return value;
     };
-    const { set, failed, pending, suspects } = decodeHead(next());
+    const { set, failed, pending, suspects } = HEAD.decode(next());
     [this.#set, this.#failed, this.#suspects] = [set, failed, suspects];
     while (this.#queue.size < pending)
-      for (const reader = new ByteReader(next()); !reader.isAtEnd; ) this.#add(queued(readTimer(reader)));
+      for (const reader = new ByteReader(next()); !reader.isAtEnd; ) this.#add(queued(TIMER.read(reader)));
   }
 
   #add(timer: QueuedTimer): void {

@@ -1,7 +1,7 @@
 /** The workloads of named logs, by name. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/catalog.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/queries.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { Client } from '../../../node/client/client.ts';
 import { openTyped } from '../typed/workload.ts';

@@ -4,7 +4,7 @@
  * log says what is cold.
  */
 import { type ColdTier, systemClock } from '../../../../service.ts';
-import { decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/catalog.ts';
+import { decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import type { LogHost } from '../host.ts';
 import { tickMillisOf } from './packing.ts';
 

@@ -1,6 +1,6 @@
 /** Where the records are, for `status`. */
 
-import { decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import type { LogHost } from '../host.ts';
 import type { LogsStatus } from '../status.ts';
 

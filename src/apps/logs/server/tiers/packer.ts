@@ -4,8 +4,8 @@
  * state machine's catalog.
  */
 import { systemClock } from '../../../../service.ts';
-import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
-import { decodePlan, encodePlanQuery, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
+import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
+import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
 import { Draft, type DraftHost, send } from './draft.ts';
@@ -227,7 +227,7 @@ export class Packer {
     while (sweep.next !== null && draft.freeBytes > 0) {
       const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: draft.freeBytes };
       const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
-      const plan = decodePlan(await this.#host.readApplied(encodePlanQuery({ ...query, nowMillis })));
+      const plan = PLAN.decode(await this.#host.readApplied(PLAN_QUERY.encode({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
       draft.add(plan);
       sweep.next = plan.next;

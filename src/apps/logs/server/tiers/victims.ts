@@ -2,7 +2,7 @@
  * Compaction policy. Chooses the packs that are worth emptying: those that are mostly dead, and small ones when they have
  * become many.
  */
-import type { PackUsage } from '../../format/catalog.ts';
+import type { PackUsage } from '../../format/queries.ts';
 import { extentBytesOf, type Packing } from './packing.ts';
 
 /** Packs may take this multiple of what is used of them. Below that, space that will die by itself is not copied. */

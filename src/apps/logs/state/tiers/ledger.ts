@@ -3,7 +3,7 @@
  * forgotten.
  */
 import type { ByteReader, ByteWriter } from '../../../../service.ts';
-import type { Catalog } from '../../format/catalog.ts';
+import type { Catalog } from '../../format/queries.ts';
 
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 
