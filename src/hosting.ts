@@ -5,16 +5,18 @@
 
 // Ports
 export { followFiles, timesOf } from './base/follow-files.ts';
-export { addressOf, isLoopback } from './net/address.ts';
+export { addressOf, isAnyHost, isLoopback, splitAddress } from './net/address.ts';
 export { descriptorBudget } from './net/descriptor-budget.ts';
 export { freePorts } from './net/free-ports.ts';
 export { allClosed, endGently } from './net/lingering-close.ts';
 export { chooseUws, type TransportChoice } from './net/links/transport/select.ts';
 export { listenOn, type Uws } from './net/links/transport/uws-port.ts';
 export { checkHost } from './net/listen.ts';
+export { lookup } from './net/name-lookup.ts';
 export { openPort, type Port, type PortOptions } from './net/port.ts';
-export { type RequestHandlers, readRequests, watchForStalls } from './net/request-reader.ts';
-export { LOOPBACK_ONLY, type Security } from './net/security.ts';
+export { mayBeOld, type RequestHandlers, readRequests, watchForStalls } from './net/request-reader.ts';
+export { workerStatus } from './net/rpc/status-queries.ts';
+export { type Access, LOOPBACK_ONLY, type Security } from './net/security.ts';
 export type { CertifiedName, CertifiedRole } from './net/tls/certified-name.ts';
 export type { CertificateFiles, Chain, Credentials } from './net/tls/credentials.ts';
 export type { LogService } from './node/client/log-service.ts';

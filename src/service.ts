@@ -6,7 +6,7 @@
 
 // Time and chance, for all but the state machine
 export { onAbort } from './base/abort.ts';
-export { type Clock, idleClock, pause, systemClock } from './base/clock.ts';
+export { type Clock, idleClock, pause, setStallAwareTimeout, systemClock } from './base/clock.ts';
 // Errors and limits
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 // Numbers as `status` writes them
@@ -25,8 +25,10 @@ export {
   type Rules,
   rules,
 } from './base/options.ts';
+export { PeriodicTask } from './base/periodic-task.ts';
 export { random, randomHex } from './base/random.ts';
 export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
+export type { Index, SnapshotBase, Term } from './core/types.ts';
 export type { PackStore } from './net/rpc/packs.ts';
 // What a service tells of itself
 export {
@@ -51,9 +53,11 @@ export type { MachineRuntime } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export { Entry } from './node/machine/entry.ts';
 export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';
+export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
 export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerContext } from './node/worker/service.ts';
 // Bytes
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
 export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';
 export * as codec from './wire/codec.ts';
 export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';
+export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';

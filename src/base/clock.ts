@@ -41,7 +41,11 @@ export const systemClock: Clock = {
 /** A busy process reads no answers. So a busy period, however long, uses up at most this much of a peer's timeout. */
 const LONGEST_TURN_MILLIS = 50;
 
-/** Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived. */
+/**
+ * Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived.
+ * @example const cancel = setStallAwareTimeout(systemClock, 1000, () => socket.destroy());
+ * @throws Never.
+ */
 export function setStallAwareTimeout(
   clock: Pick<Clock, 'setTimer' | 'soon'>,
   millis: number,

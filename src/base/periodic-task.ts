@@ -8,6 +8,11 @@ export const warnIn =
   (error: unknown): void =>
     log.warn({ error: String(error) }, 'a periodic check failed');
 
+/**
+ * Calls a function again and again until `stop`, with a pause after each call has ended.
+ * @example new PeriodicTask(1000, async () => console.log(worker.status().role), console.error).stop();
+ * @throws Never.
+ */
 export class PeriodicTask {
   readonly #millis: number;
   readonly #poll: () => Promise<void>;

@@ -16,10 +16,18 @@ export const addressOf = (host: string, port: number): string => `${host.include
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 
-/** Whether a server that listens there listens at all addresses of its machine. */
+/**
+ * Whether a server that listens there listens at all addresses of its machine.
+ * @example const isEverywhere = isAnyHost('0.0.0.0');
+ * @throws Never.
+ */
 export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
-/** Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address. */
+/**
+ * Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address.
+ * @example const { host, port } = splitAddress('[::1]:6379');
+ * @throws Never.
+ */
 export function splitAddress(value: string): { readonly host: string; readonly port: number } {
   const split = value.lastIndexOf(':');
   return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(value.slice(split + 1)) };

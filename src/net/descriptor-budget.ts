@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 
 /**
  * Maximum fraction of all connections for each port. The fractions add up to 1, so no port can take another's part.
- * `protocol` is the port for Redis or for HTTP; no worker has both.
+ * `protocol` is the port for an application's clients; a worker has one at most.
  */
 const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 

@@ -45,7 +45,11 @@ export function watchForStalls(): void {
   tick();
 }
 
-/** Whether a request that was just read may have come during a stall. */
+/**
+ * Whether a request that was just read may have come during a stall of this process, so that its client may have given up.
+ * @example if (mayBeOld()) socket.pause();
+ * @throws Never.
+ */
 export function mayBeOld(): boolean {
   noteRunning();
   if (turnsLeft > 0) turnsLeft = QUIET_TURNS;

@@ -3,8 +3,8 @@
  * the server where its stream of effects ends: all that these replies show or acknowledge lies before that offset. They are
  * released when the effects up to there are committed, and the worker is known to have led after they came.
  */
-import type { Clock } from '../../base/clock.ts';
-import type { Mender } from './exactness/mender.ts';
+import type { Clock } from '../../service.ts';
+import type { Repair } from './exactness/repair.ts';
 import { replicationEntries } from './replication/entries.ts';
 
 /** Rounds that wait for their commit at a time. Further replies are collected for the next round. */
@@ -27,7 +27,7 @@ export interface CommitBarrierOptions {
   /** Asks the server for the offset at which its stream ends now. That is never inside a command or a transaction. */
   askOffset(): Promise<number>;
   /** Completes effects that are inexact. What it adds is committed with them. */
-  readonly mender?: Pick<Mender, 'see' | 'isDue' | 'mend'>;
+  readonly repair?: Pick<Repair, 'see' | 'isDue' | 'run'>;
   /** Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
@@ -49,7 +49,7 @@ export interface Mark {
 
 interface Marked {
   readonly offset: number;
-  /** Gives an entry to be logged at the offset. Called when the mender has seen the effects up to there. */
+  /** Gives an entry to be logged at the offset. Called when the repair has seen the effects up to there. */
   readonly entry?: () => Uint8Array | null;
 }
 
@@ -157,10 +157,10 @@ export class CommitBarrier {
   }
 
   async #begin(end: number, releases: Round['releases'], mark: Mark | null, last?: Marked['entry']): Promise<void> {
-    const { mender, askOffset } = this.#options;
+    const { repair, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
-    if (mark === null && mender?.isDue === true && !this.#isOver) {
-      await mender.mend().catch((error: unknown) => (this.#isOver ? null : Promise.reject(error)));
+    if (mark === null && repair?.isDue === true && !this.#isOver) {
+      await repair.run().catch((error: unknown) => (this.#isOver ? null : Promise.reject(error)));
       if (this.#isOver) return;
       effects = effects.concat(await this.#effectsUpTo(await askOffset()));
     }
@@ -187,7 +187,7 @@ export class CommitBarrier {
       });
     }
     const effects = this.#take(offset - this.#cut);
-    this.#options.mender?.see(effects);
+    this.#options.repair?.see(effects);
     return effects;
   }
 

@@ -1,32 +1,45 @@
 /** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
+
 import type { Socket } from 'node:net';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { followFiles, timesOf } from '../../base/follow-files.ts';
-import type { Logger } from '../../base/log.ts';
-import { addressOf, isAnyHost, isLoopback, splitAddress } from '../../net/address.ts';
-import { descriptorBudget } from '../../net/descriptor-budget.ts';
-import { allClosed, endGently } from '../../net/lingering-close.ts';
-import { checkHost } from '../../net/listen.ts';
-import { openPort, type Port } from '../../net/port.ts';
-import { watchForStalls } from '../../net/request-reader.ts';
-import { workerStatus } from '../../net/rpc/status-queries.ts';
-import type { Security } from '../../net/security.ts';
-import type { CrashHistory } from '../../node/machine/crash-history.ts';
-import type { Engine } from '../../node/worker/apply/engine.ts';
+import {
+  addressOf,
+  allClosed,
+  checkHost,
+  descriptorBudget,
+  endGently,
+  followFiles,
+  isAnyHost,
+  isLoopback,
+  openPort,
+  type Port,
+  type Security,
+  splitAddress,
+  timesOf,
+  watchForStalls,
+  workerStatus,
+} from '../../hosting.ts';
+import {
+  type Engine,
+  type EngineContext,
+  isScriptoriumError,
+  type Logger,
+  ScriptoriumError,
+  type WorkerContext,
+} from '../../service.ts';
 import * as resp from '../resp/encode.ts';
+import { Comparison } from './comparison/service.ts';
 import { policyOf } from './exactness/policy.ts';
-import { ENGINE_NAME, RedisHost } from './host.ts';
-import { watchForLogin } from './login-watch.ts';
+import { CrashIsolation, RedisHost } from './host.ts';
 import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
 import type { Control } from './process/control.ts';
 import { connectWhenUp, startServer } from './process/server.ts';
 import { applySettings, checkNoPorts } from './process/settings.ts';
 import { Users } from './process/users.ts';
-import { CrashIsolation } from './replication/crash-isolation.ts';
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
 import { SentinelConnection } from './sentinel/connection.ts';
 import { Sentinel } from './sentinel/sentinel.ts';
+import { ENGINE_NAME, type RedisStatus } from './status.ts';
 
 /** As in Redis itself. */
 const MAX_CLIENTS = 10_000;
@@ -57,6 +70,8 @@ export interface RedisEngineOptions {
 
 export class RedisEngine implements Engine {
   readonly name = ENGINE_NAME;
+  readonly services = { comparison: (worker: WorkerContext) => new Comparison(worker, this.#host!, this.#counts) };
+  readonly #counts = { comparisons: 0, differences: 0 };
   readonly #options: RedisEngineOptions;
   readonly #router: Router;
   readonly #isolation: CrashIsolation;
@@ -103,19 +118,17 @@ export class RedisEngine implements Engine {
     return this.#reachable(this.#port!);
   }
 
-  get hasUsers(): boolean {
-    return this.#options.users !== undefined;
+  status(): RedisStatus {
+    return {
+      address: this.address,
+      hasUsers: this.#options.users !== undefined,
+      sentinel: this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name },
+      refusedCommands: this.#refused,
+      ...(this.#host?.hasEnded === false && { contents: this.#host.contents }),
+    };
   }
 
-  get sentinel(): Engine['sentinel'] {
-    return this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name };
-  }
-
-  get refusedCommands(): readonly string[] {
-    return this.#refused;
-  }
-
-  async start(crashes: CrashHistory): Promise<RedisHost> {
+  async start(worker: EngineContext): Promise<RedisHost> {
     const { config, timeoutMillis, log } = this.#options;
     const server = await startServer(this.#options.server, config, log);
     let control: Control | null = null;
@@ -148,7 +161,7 @@ export class RedisEngine implements Engine {
         policy,
         timeoutMillis,
         isolation: this.#isolation,
-        crashes,
+        worker,
         log,
         changed,
       });
@@ -253,4 +266,29 @@ export class RedisEngine implements Engine {
       log.warn({ path, error: String(error) }, 'changed users are not used');
     }
   }
+}
+
+const LINE_FEED = 10;
+const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
+
+/**
+ * Tells from the replies of a Redis server when a client has logged in. Until then, each reply is one line: an error, or the
+ * answer to `RESET`. (That to `QUIT` ends the connection.)
+ * Returns a function that must see all replies of one connection. It calls `known` once.
+ */
+export function watchForLogin(known: () => void): (replies: Buffer) => void {
+  let isKnown = false;
+  /** The first two characters of the current line. */
+  let start = '';
+  return (replies) => {
+    for (let position = 0; !isKnown && position < replies.length; position++) {
+      const byte = replies[position] as number;
+      if (byte === LINE_FEED) start = '';
+      else if (start.length < 2) {
+        start += String.fromCharCode(byte);
+        isKnown = !REPLIES_BEFORE_LOGIN.test(start);
+        if (isKnown) known();
+      }
+    }
+  };
 }

@@ -3,10 +3,9 @@
  * round releases them.
  */
 import { connect, type Socket } from 'node:net';
-import { endGently } from '../../net/lingering-close.ts';
-import { readRequests } from '../../net/request-reader.ts';
+import { endGently, readRequests } from '../../hosting.ts';
 import type { CommitBarrier } from './commit-barrier.ts';
-import type { Drainer, Draining } from './connections/drainer.ts';
+import type { Drainer, Draining } from './drainer.ts';
 
 /** When so many bytes of replies are held for a client, further ones wait in the server. */
 const MAX_HELD_BYTES = 1024 * 1024;

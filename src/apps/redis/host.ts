@@ -3,38 +3,34 @@
  * are executed, the server becomes the primary. It is fed again when an entry of a later term comes, but only if all its effects
  * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
  */
-import { createHash } from 'node:crypto';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
-import type { CrashHistory } from '../../node/machine/crash-history.ts';
-import { RunningCode } from '../../node/machine/running-code.ts';
-import type { MachineBatch } from '../../node/machine/tasks.ts';
-import type { EngineHost, EngineLog, StateCopy } from '../../node/worker/apply/engine.ts';
-import { baseAfter } from '../../node/worker/apply/snapshot-base.ts';
-import { iterateEntries } from '../../wire/batch/entries.ts';
-import { encodeResults } from '../../wire/results.ts';
+
+import {
+  type EngineBatch,
+  type EngineContext,
+  type EngineLog,
+  type EngineServer,
+  type Index,
+  isScriptoriumError,
+  type Logger,
+  ScriptoriumError,
+  type SnapshotBase,
+  type StateCopy,
+} from '../../service.ts';
 import { selectionsIn } from '../resp/reply-parser.ts';
-import { isOutdated, verify } from './comparison/verify.ts';
+import { isOutdated, verify } from './comparison/checks.ts';
 import type { Policy } from './exactness/policy.ts';
 import { Rewriter } from './exactness/rewriter.ts';
 import { Primary } from './primary.ts';
 import { checkCapabilities } from './process/capabilities.ts';
 import { type Control, Refusal } from './process/control.ts';
 import { HealthCheck } from './process/health-check.ts';
-import { checkedRdb } from './process/rdb-check.ts';
 import type { Server } from './process/server.ts';
 import { applySettings } from './process/settings.ts';
-import type { CrashIsolation } from './replication/crash-isolation.ts';
 import { Dump } from './replication/dump.ts';
 import { type Check, checkIn, isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
-import { snapshotOf, stateIn } from './replication/snapshot-format.ts';
-
-export const ENGINE_NAME = 'Redis';
-
-const NOTHING = new Uint8Array(0);
-const NO_RESULT = encodeResults([{ failed: false, bytes: NOTHING }]);
+import { checkedRdb, snapshotOf, stateIn } from './replication/snapshot-format.ts';
+import type { Contents } from './status.ts';
 
 export interface RedisHostOptions {
   readonly server: Server;
@@ -46,20 +42,15 @@ export interface RedisHostOptions {
   /** A primary counts as dead if it does not answer for so long. */
   readonly timeoutMillis: number;
   readonly isolation: CrashIsolation;
-  readonly crashes: CrashHistory;
+  readonly worker: EngineContext;
   readonly log: Logger;
   /** Called when `serving` or `otherLeader` may have changed. */
   changed(): void;
 }
 
-export class RedisHost implements EngineHost {
-  readonly machineName = ENGINE_NAME;
-  readonly canSnapshot = true;
-  /** Stands for the server's version, so that workers notice if theirs differ. */
-  readonly code: MachineCode;
+export class RedisHost implements EngineServer {
   readonly control: Control;
   readonly #options: RedisHostOptions;
-  readonly #naming: RunningCode;
   readonly #joiner = new ReplicationJoiner();
   readonly #rewriter: Rewriter;
   readonly #healthCheck: HealthCheck;
@@ -71,22 +62,16 @@ export class RedisHost implements EngineHost {
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
-  #difference: EngineHost['contents']['difference'] = null;
+  #difference: Contents['difference'] = null;
   #crash: ScriptoriumError | null = null;
   /** True if the server was given up because it did not answer in time. */
   #isSilent = false;
-  readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
 
   constructor(options: RedisHostOptions) {
     this.#options = options;
     this.control = options.control;
     this.#role = options.feed;
     this.#rewriter = new Rewriter(options.policy.guards);
-    this.code = {
-      file: ENGINE_NAME,
-      hash: createHash('sha256').update(options.capabilities).digest('hex').slice(0, 32),
-    };
-    this.#naming = new RunningCode(this.code);
     this.#healthCheck = new HealthCheck({
       ...options,
       timeoutMillis: () => (this.#role instanceof Feed ? options.isolation : options).timeoutMillis,
@@ -104,8 +89,16 @@ export class RedisHost implements EngineHost {
     void options.server.ended.then((reason) => this.#die(new Error(reason)));
   }
 
-  get isNamed(): boolean {
-    return this.#naming.isNamed;
+  get version(): string {
+    return this.#options.capabilities;
+  }
+
+  get appliedIndex(): Index {
+    return this.#base?.id.index ?? 0;
+  }
+
+  get hasEnded(): boolean {
+    return this.#crash !== null;
   }
 
   get whyNotReady(): string | null {
@@ -140,23 +133,19 @@ export class RedisHost implements EngineHost {
     return this.#log?.otherLeader() ?? null;
   }
 
-  get contents(): EngineHost['contents'] {
+  get contents(): Contents {
     return { changes: this.#healthCheck.changes, difference: this.#difference };
   }
 
+  /** Logs checks of the whole state, which the other workers verify. Null unless it serves. Never settles if that ends. */
   logChecks(): Promise<void> | null {
     return this.serving?.logChecks() ?? null;
   }
 
+  /** Makes the state count as right. */
   acceptDifference(): void {
     this.#difference = null;
     this.changed();
-  }
-
-  onCrash(listener: (error: ScriptoriumError) => void): void {
-    const crash = this.#crash;
-    if (crash === null) this.#crashListeners.push(listener);
-    else queueMicrotask(() => listener(crash));
   }
 
   begin(log: EngineLog): void {
@@ -171,18 +160,7 @@ export class RedisHost implements EngineHost {
     this.#options.changed();
   }
 
-  /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
-  async swap(command: Swap, index: number): Promise<void> {
-    if (this.#naming.obeys(command, index)) throw notOurs(index);
-  }
-
-  /** Queries only ask for a moment at which everything before is applied. */
-  async read(queries: readonly Uint8Array[]): Promise<readonly Uint8Array[]> {
-    if (this.#crash !== null) throw this.#crash;
-    return queries.map(() => NOTHING);
-  }
-
-  apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
+  apply(batches: readonly EngineBatch[]): Promise<void> {
     return this.#inTurn(async () => {
       const effects: (Uint8Array | Check)[] = [];
       let from = batches[0]!.firstIndex;
@@ -191,15 +169,14 @@ export class RedisHost implements EngineHost {
         this.#take(batch, effects);
         if (batch !== batches.at(-1) && !this.#options.isolation.isSuspect(batch.firstIndex)) continue;
         if (this.#role instanceof Feed) await this.#give(this.#role, effects.splice(0), from, batch.firstIndex);
-        from = batch.firstIndex + batch.count;
-        this.#options.crashes.applied(from - 1);
+        from = batch.base.id.index + 1;
+        this.#options.worker.passed(from - 1);
       }
       if (this.#mayTakeOver) await this.#takeOver();
-      return batches.map(({ wantsResults }) => (wantsResults ? NO_RESULT : null));
     });
   }
 
-  async restore(_index: number, blocks: AsyncIterable<Uint8Array>): Promise<void> {
+  async restore(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     const failure = await this.#inTurn(async () => {
       this.#role.close();
       try {
@@ -231,20 +208,20 @@ export class RedisHost implements EngineHost {
   }
 
   /** Adds to `effects` what the server is to be fed for this batch, and the checks in between. */
-  #take(batch: MachineBatch, effects: (Uint8Array | Check)[]): void {
+  #take(batch: EngineBatch, effects: (Uint8Array | Check)[]): void {
     const role = this.#role;
-    this.#base = baseAfter(batch, this.#base);
+    this.#base = batch.base;
     this.#joiner.enter(batch.term);
-    for (const entry of batch.section === null ? [] : iterateEntries(batch.section)) {
+    for (const entry of batch.entries) {
       const [kind] = entry;
       if (role instanceof Primary) role.barrier.entryCommitted();
-      else if (!this.isNamed || !isKind(kind)) throw notOurs(batch.firstIndex);
+      else if (!isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
       else if (kind === KIND.check) {
-        if (batch.skipped === undefined) effects.push(checkIn(entry));
+        if (!batch.isSkipped) effects.push(checkIn(entry));
       } else {
         const whole = this.#rewriter.rewrite(this.#joiner.add(entry));
-        for (const bytes of batch.skipped === undefined ? whole : selectionsIn(whole)) effects.push(bytes);
+        for (const bytes of batch.isSkipped ? selectionsIn(whole) : whole) effects.push(bytes);
       }
     }
     if (this.#joiner.isWhole) this.#wholeBase = this.#base;
@@ -253,7 +230,7 @@ export class RedisHost implements EngineHost {
   /** A leader's term begins with an entry of its own. When that is applied, no entry of an earlier term can follow. */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
-    const isFit = this.#role instanceof Feed && this.isNamed && this.#difference === null;
+    const isFit = this.#role instanceof Feed && this.#log?.isNamed() === true && this.#difference === null;
     return isFit && term !== null && term === this.#base?.id.term;
   }
 
@@ -302,7 +279,7 @@ export class RedisHost implements EngineHost {
 
   async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
     const base = this.#wholeBase;
-    if (base === null || !this.isNamed) throw new Error('the log has no commands yet');
+    if (base === null || this.#log?.isNamed() !== true) throw new Error('the log has no commands yet');
     if (this.#difference !== null) throw new Error("the state of this Redis server differs from the leader's");
     return [await Dump.begin(this.control, position.offset), base];
   }
@@ -362,7 +339,7 @@ export class RedisHost implements EngineHost {
   /** A server that has come to lead meanwhile is the measure for the others. */
   #differs(what: string): void {
     if (this.#difference !== null) return;
-    const index = this.#base?.id.index ?? 0;
+    const index = this.appliedIndex;
     // The name of a key is the user's data, which no status tells.
     if (this.#role instanceof Feed) this.#difference = { index, what: what.replace(/^the key ".*"/s, 'a key') };
     this.#options.log.error({ index, what }, "the Redis server differs from the leader's");
@@ -373,7 +350,7 @@ export class RedisHost implements EngineHost {
    * (R33). A server that was ended for its silence does not count, since the next one gets more time.
    */
   #blame(error: unknown, index: Index | null): unknown {
-    if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.crashes.ofLog(index);
+    if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.worker.blame(index);
     return error;
   }
 
@@ -383,7 +360,7 @@ export class RedisHost implements EngineHost {
     const message = cause instanceof Error ? cause.message : String(cause);
     const crash = isFinal ? cause : new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#end(crash);
-    for (const listener of this.#crashListeners) listener(crash);
+    this.#options.worker.died(crash);
   }
 
   #end(why: ScriptoriumError): void {
@@ -400,3 +377,37 @@ const notOurs = (index: number): ScriptoriumError =>
     'CODE_MISSING',
     `entry ${index} is not for this version of the Redis engine; start this worker like the others`,
   );
+
+/**
+ * Crash isolation: what a worker has learned from Redis servers that died while they were fed. The next server is fed with
+ * more care.
+ */
+export class CrashIsolation {
+  #timeoutMillis: number;
+  #suspects = { from: 0, to: 0 };
+
+  /** `timeoutMillis`: how long one command of a client may take. */
+  constructor(timeoutMillis: number) {
+    this.#timeoutMillis = timeoutMillis;
+  }
+
+  /** How long a server that is fed may be silent. */
+  get timeoutMillis(): number {
+    return this.#timeoutMillis;
+  }
+
+  /** A server that is fed executes many commands without answering in between. So it may have been at work, and not hung. */
+  timedOut(): void {
+    this.#timeoutMillis *= 2;
+  }
+
+  /** A server has died over one of these log entries. */
+  diedOver(from: Index, to: Index): void {
+    this.#suspects = { from, to };
+  }
+
+  /** Whether this entry is to be fed by itself, so that the next death names the guilty one. */
+  isSuspect(index: Index): boolean {
+    return this.#suspects.from <= index && index <= this.#suspects.to;
+  }
+}

@@ -1,15 +1,12 @@
 /** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
 import type { Socket } from 'node:net';
-import { systemClock } from '../../base/clock.ts';
-import type { Term } from '../../core/types.ts';
-import type { EngineLog } from '../../node/worker/apply/engine.ts';
+import { type EngineLog, systemClock, type Term } from '../../service.ts';
 import { command } from '../resp/encode-command.ts';
 import { CommitBarrier } from './commit-barrier.ts';
-import { logChecks } from './comparison/pass.ts';
-import { Drainer } from './connections/drainer.ts';
-import { Mender } from './exactness/mender.ts';
+import { logChecks } from './comparison/checks.ts';
+import { Drainer } from './drainer.ts';
 import type { Policy } from './exactness/policy.ts';
-import { explainRefusals } from './exactness/refusal-reasons.ts';
+import { Repair } from './exactness/repair.ts';
 import { HeldConnection } from './held-connection.ts';
 import type { Control } from './process/control.ts';
 import { Dump } from './replication/dump.ts';
@@ -22,7 +19,7 @@ const FINISH_MILLIS = 5000;
 
 export interface PrimaryOptions {
   readonly control: Control;
-  readonly log: EngineLog;
+  readonly log: Pick<EngineLog, 'append' | 'catchUp'>;
   readonly term: Term;
   /** Up to where the server was fed. */
   readonly position: Position;
@@ -37,7 +34,7 @@ export class Primary {
   readonly #stream: ReplicationStream;
   readonly #control: Control;
   readonly #policy: Policy;
-  readonly #mender: Mender;
+  readonly #repair: Repair;
   readonly #connections = new Set<HeldConnection>();
   readonly #drainer: Drainer;
   #isFinishing = false;
@@ -49,7 +46,7 @@ export class Primary {
     this.#control = control;
     this.#drainer = new Drainer(control, failed);
     this.#policy = policy;
-    this.#mender = new Mender(control.login, policy.guards);
+    this.#repair = new Repair(control.login, policy.guards);
     this.#stream = new ReplicationStream(control.login, position, {
       received: (bytes) => this.barrier.receive(bytes),
       failed,
@@ -59,7 +56,7 @@ export class Primary {
       offset: position.offset,
       firstEntry: capabilitiesEntry(capabilities),
       askOffset: async () => offsetIn(await control.retry(ROLE)),
-      mender: this.#mender,
+      repair: this.#repair,
       append: (entry) => log.append(term, entry),
       // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
       // rounds release nothing more.
@@ -84,18 +81,18 @@ export class Primary {
   }
 
   async takeOver(): Promise<void> {
-    this.#mender.keepAlive();
+    this.#repair.keepAlive();
     await this.#stream.takeOver();
     if (this.#state === 'new') this.#state = 'open';
   }
 
   keepAlive(): void {
     this.#stream.acknowledge();
-    this.#mender.keepAlive();
+    this.#repair.keepAlive();
   }
 
   logChecks(): Promise<void> {
-    return logChecks(this.#control, this.barrier, () => this.#mender.unmendedKeys);
+    return logChecks(this.#control, this.barrier, () => this.#repair.unrepairedKeys);
   }
 
   /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */
@@ -133,7 +130,7 @@ export class Primary {
       drainer: this.#drainer,
       early,
       watch,
-      inspect: this.#mender.watch(),
+      inspect: this.#repair.watch(),
       edit: explainRefusals(this.#policy.refused),
     });
     this.#connections.add(connection);
@@ -158,7 +155,7 @@ export class Primary {
     this.#cancelDump();
     this.barrier.end();
     this.#stream.close();
-    this.#mender.close();
+    this.#repair.close();
     this.dropClients();
   }
 }
@@ -167,4 +164,59 @@ function offsetIn(reply: unknown): number {
   const [role, offset] = Array.isArray(reply) ? reply : [];
   if (role === 'master' && Number.isSafeInteger(offset)) return offset;
   throw new Error(`the Redis server no longer executes commands: its role is ${role}`);
+}
+
+const LINE_FEED = 0x0a;
+const MINUS = 0x2d;
+const ZERO = 0x30;
+/** `$`, `=` and `!` begin a line with the length of a value. */
+const hasLength = (type: number): boolean => type === 0x24 || type === 0x3d || type === 0x21;
+const REFUSAL = /no permissions to run the '([^']+)' command/;
+
+/**
+ * Adds the reason and the remedy to the errors with which a server's ACL refuses an inexact command. The replies are followed
+ * line by line, and values are skipped by their lengths, so a value that resembles such an error stays as it is.
+ * Returns a function that must get all replies of one connection, and gives what the client is to get.
+ */
+export function explainRefusals(refused: ReadonlyMap<string, string>): (replies: Buffer) => Buffer {
+  if (refused.size === 0) return (replies) => replies;
+  /** The first byte of the current line; 0 before it. */
+  let type = 0;
+  /** The length that the current line gives; negative for none. */
+  let length = 0;
+  let skip = 0;
+  return (replies) => {
+    let pieces: Buffer[] | null = null;
+    let copied = 0;
+    let lineStart = 0;
+    let position = skip;
+    for (; position < replies.length; position++) {
+      const byte = replies[position] as number;
+      if (type === 0) {
+        type = byte;
+        length = hasLength(byte) ? 0 : -1;
+        lineStart = position;
+      } else if (byte === LINE_FEED) {
+        const note = type === MINUS ? noteFor(replies.toString('latin1', lineStart, position), refused) : null;
+        if (note !== null) {
+          pieces ??= [];
+          pieces.push(replies.subarray(copied, position - 1), note);
+          copied = position - 1;
+        }
+        if (length >= 0) position += length + 2;
+        type = 0;
+      } else if (byte === MINUS) length = -1;
+      else if (length >= 0 && byte >= ZERO) length = length * 10 + byte - ZERO;
+    }
+    skip = position - replies.length;
+    return pieces === null ? replies : Buffer.concat([...pieces, replies.subarray(copied)]);
+  };
+}
+
+function noteFor(error: string, refused: ReadonlyMap<string, string>): Buffer | null {
+  const name = REFUSAL.exec(error)?.[1]?.toLowerCase() ?? '';
+  const reason = refused.get(name);
+  if (reason === undefined) return null;
+  const remedy = `to accept that a failover may change its result, start the workers with --engine-allow ${name}`;
+  return Buffer.from(`. ${name.toUpperCase()} was not executed, because ${reason}; ${remedy}`);
 }

@@ -2,13 +2,24 @@
  * Leads each Redis client to the server that executes commands: this worker's own, or the leader's. A client stays with that
  * server. When another one takes over, the client's connection is closed, as it would be by a Redis that fails.
  */
-import type { Socket } from 'node:net';
-import { systemClock } from '../../base/clock.ts';
-import type { Access } from '../../net/security.ts';
-import { ForwardedConnection } from './connections/forwarded-connection.ts';
-import { WaitingClient } from './connections/waiting-client.ts';
+
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { connect as connectTls, type TLSSocket } from 'node:tls';
+import {
+  type Access,
+  type Credentials,
+  endGently,
+  lookup,
+  mayBeOld,
+  readRequests,
+  splitAddress,
+  workerStatus,
+} from '../../hosting.ts';
+import { setStallAwareTimeout, systemClock } from '../../service.ts';
+import * as resp from '../resp/encode.ts';
 import type { RedisHost } from './host.ts';
-import { connectToLeader, findLeaderPort, type LeaderPort } from './leader-port.ts';
+import { redisIn } from './status.ts';
 
 const RETRY_MILLIS = 20;
 /** Silence after which the kernel asks whether the other side of a connection is still there. */
@@ -127,4 +138,153 @@ export class Router {
       this.changed();
     });
   }
+}
+
+/** A former leader has sent its last replies before it let another one lead. If it is silent for so long, it hangs. */
+const SILENCE_MILLIS = 250;
+
+/** A proxy connection: joins a client to the Redis port of the worker that leads. Every reply that comes from there is passed on. */
+class ForwardedConnection {
+  readonly #client: Socket;
+  readonly #leader: Socket;
+
+  /** `early`: the requests that were read already. `watch` sees all replies. */
+  constructor(client: Socket, early: readonly Buffer[], leader: Socket, watch: (replies: Buffer) => void) {
+    this.#client = client;
+    this.#leader = leader;
+    client.once('close', () => leader.destroy());
+    leader.once('close', () => endGently(client));
+    leader.once('end', () => leader.destroy());
+    leader.on('drain', () => client.resume());
+    leader.on('data', watch).pipe(client, { end: false });
+    readRequests(client, early, {
+      received: (requests) => {
+        if (leader.writable && !leader.write(requests)) client.pause();
+      },
+      ended: () => this.finish(),
+    });
+  }
+
+  /** Passes no more requests. The leader answers those that it has executed, gives up the blocked ones, and closes. */
+  finish(): void {
+    this.#leader.end();
+    this.#client.resume(); // a client may read only when it has written everything
+  }
+
+  /** Passes no more requests, and does not wait for a leader that has been replaced and hangs. */
+  abandon(): void {
+    const leader = this.#leader;
+    const { bytesRead } = leader;
+    this.finish();
+    setStallAwareTimeout(systemClock, SILENCE_MILLIS, () => {
+      if (leader.destroyed) return;
+      if (leader.bytesRead > bytesRead || this.#client.writableNeedDrain || leader.readableLength > 0) this.abandon();
+      else leader.destroy();
+    });
+  }
+}
+
+/** How long the first request of a client waits for a leader. */
+const WAIT_MILLIS = 5000;
+/** A leader that is known and well is reached in this time. */
+const AT_ONCE_MILLIS = 500;
+/** For all waiting clients of this process together. */
+const MAX_BYTES = 64 * 1024 * 1024;
+const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
+
+let allBytes = 0;
+
+/** A client whose first requests wait for a leader. It is read meanwhile, or nobody would notice that it leaves. */
+class WaitingClient {
+  readonly #socket: Socket;
+  readonly #since = systemClock.now();
+  #requests: Buffer[] = [];
+  #isDelayed = mayBeOld();
+
+  constructor(socket: Socket, first: Buffer) {
+    this.#socket = socket;
+    socket.on('data', this.#keep).once('close', () => this.take());
+    this.#keep(first);
+  }
+
+  /**
+   * Whether its requests must not be executed any more. A client that has ended its side may still read, as `nc` does, or may have
+   * left. So it is served only at once. The same holds for one that is not read, since its end would not be seen.
+   */
+  get isOverdue(): boolean {
+    const waited = systemClock.now() - this.#since;
+    const mayHaveLeft = this.#socket.readableEnded || this.#socket.isPaused();
+    return waited >= WAIT_MILLIS || (mayHaveLeft && (this.#isDelayed || waited >= AT_ONCE_MILLIS));
+  }
+
+  /** Notes that no leader was there at once. */
+  delayed(): void {
+    this.#isDelayed = true;
+  }
+
+  /** Stops reading, and returns what was read. */
+  take(): readonly Buffer[] {
+    const requests = this.#requests;
+    this.#requests = [];
+    this.#socket.off('data', this.#keep);
+    for (const { length } of requests) allBytes -= length;
+    return requests;
+  }
+
+  refuse(): void {
+    this.take();
+    if (this.#socket.writable) this.#socket.write(NO_LEADER);
+    endGently(this.#socket);
+  }
+
+  readonly #keep = (bytes: Buffer): void => {
+    this.#requests.push(bytes);
+    allBytes += bytes.length;
+    if (allBytes > MAX_BYTES) this.#socket.pause();
+  };
+}
+
+const CONNECT_MILLIS = 1000;
+
+interface LeaderPort {
+  /** `host:port` for Redis clients. */
+  readonly address: string;
+  readonly workerId: string;
+  readonly hasCertificate: boolean;
+  /** Whether it asks for passwords. */
+  readonly hasUsers: boolean;
+}
+
+/** Asks the worker at `address`. Resolves with null if it does not answer, or does not lead. */
+async function findLeaderPort(address: string, access: Access): Promise<LeaderPort | null> {
+  const status = await workerStatus(address, access);
+  const redis = redisIn(status);
+  if (status?.role !== 'leader' || typeof redis?.address !== 'string') return null;
+  return {
+    address: redis.address,
+    hasUsers: redis.hasUsers === true,
+    workerId: status.workerId,
+    hasCertificate: Boolean(status.host?.certificate),
+  };
+}
+
+/** Resolves with null if the leader cannot be reached there, or if somebody else answers. */
+async function connectToLeader(leader: LeaderPort, credentials: Credentials | null): Promise<Socket | null> {
+  const isPlain = credentials === null || (credentials.isOptional && !leader.hasCertificate);
+  let socket: Socket | undefined;
+  try {
+    const options = { ...splitAddress(leader.address), allowHalfOpen: true, lookup };
+    // A certificate names its holder, and not a host.
+    socket = isPlain
+      ? connect(options)
+      : connectTls({ ...options, secureContext: credentials.context, checkServerIdentity: () => undefined });
+    socket.on('error', () => {}); // the 'close' event follows
+    await once(socket, isPlain ? 'connect' : 'secureConnect', { signal: AbortSignal.timeout(CONNECT_MILLIS) });
+    const name = isPlain ? null : credentials.identify(socket as TLSSocket, 'dialled');
+    if (name === null || (name.role === 'worker' && name.id === leader.workerId)) return socket;
+  } catch {
+    // the caller tries again
+  }
+  socket?.destroy();
+  return null;
 }

@@ -205,7 +205,11 @@ export function checkAdmitted(asked: readonly Asked[]): void {
 export const scribeStatus = (address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> =>
   askedAt(address, askStatus(address, access)).then(scribeIn);
 
-/** Null unless a worker answers: also for a refusal. */
+/**
+ * Asks the worker at `host:port` for its status. Null unless a worker answers: also for a refusal.
+ * @example const status = await workerStatus('127.0.0.1:7120', { clusterId: cluster.clusterId });
+ * @throws Never.
+ */
 export const workerStatus = (address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> =>
   askedAt(address, askStatus(address, access)).then(workerIn);
 

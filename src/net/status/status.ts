@@ -173,22 +173,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly startedCode: string;
   /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */
   readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
-  /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
-  readonly engine?: {
-    readonly address: string;
-    readonly hasUsers: boolean;
-    /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
-    readonly sentinel: { readonly address: string; readonly name: string } | null;
-    /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
-    readonly refusedCommands?: readonly string[];
-    /** Absent while the engine's server is being replaced. */
-    readonly contents?: {
-      /** A count of writes, which tells only whether there were any. */
-      readonly changes: number;
-      /** Null unless the server was found to differ from the leader's: in what, and up to which log entry. */
-      readonly difference: { readonly index: number; readonly what: string } | null;
-    };
-  };
+  /** What `Engine.status` tells. Absent with a state machine. */
+  readonly engine?: object;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

@@ -45,7 +45,7 @@ export interface CertificateWithKey {
 
 export interface CertificateRequest {
   readonly name: CertifiedName;
-  /** DNS names and IP addresses for clients that check them, such as browsers and Redis clients. */
+  /** DNS names and IP addresses for clients that check them, such as browsers. */
   readonly hosts: readonly string[];
   readonly days: number;
 }

@@ -122,7 +122,7 @@ export class MachineHost {
   #handedIndex = 0;
   #appliedIndex = 0;
 
-  private constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
+  protected constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
     const { runDeadlineMillis = 10_000 } = options;
     if (!(runDeadlineMillis >= 100 && runDeadlineMillis <= 600_000)) {
       throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis is ${runDeadlineMillis}; 100 to 600000 is allowed`);
@@ -150,10 +150,19 @@ export class MachineHost {
 
   /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
   static async start(options: MachineHostOptions, crashes = new CrashHistory()): Promise<MachineHost> {
-    const host = new MachineHost(options, options.library ?? (await CodeLibrary.open(options)), crashes);
-    await host.#load();
-    if (host.#closed !== null) throw host.#closed;
-    return host;
+    return await new MachineHost(options, options.library ?? (await CodeLibrary.open(options)), crashes).loaded();
+  }
+
+  protected async loaded(): Promise<this> {
+    await this.#load();
+    if (this.#closed !== null) throw this.#closed;
+    return this;
+  }
+
+  /** For a second thread with the same state machine, whose errors nobody is told. */
+  get optionsOfCopy(): MachineHostOptions {
+    const { threw: _, ...options } = this.#options;
+    return options;
   }
 
   /** Index of the last log entry that the state machine reported as applied. */

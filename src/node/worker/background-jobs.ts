@@ -1,13 +1,11 @@
 /** Starts and stops all that an incarnation does besides serving calls. */
 
 import { ScriptoriumError } from '../../base/errors.ts';
+import type { SnapshotBase } from '../../core/types.ts';
 import { isMisplaced } from '../../core/worker/leader-zone.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
-import { EngineComparison } from './health/engine-comparison.ts';
-import { MemoryWatch } from './health/memory-watch.ts';
-import { StateComparison } from './health/state-comparison.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';
 import type { RunningWorker } from './running-worker.ts';
@@ -27,37 +25,21 @@ export class BackgroundJobs {
   readonly #worker: RunningWorker;
   readonly #ending = new AbortController();
 
-  constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
-    const { options, driver, thread, engine, followers } = parts;
-    const { access, log, workerId } = options;
-    const peers = new Peers(access);
+  constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>, start: SnapshotBase | null) {
+    const { options, host } = parts;
+    const peers = new Peers(options.access);
     const worker = { ...parts, peers, signal: this.#ending.signal };
     this.#worker = worker;
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
-    this.services = new Services(worker, () => this.scheduler.takeNow());
+    this.services = new Services(worker, this.snapshots, this.scheduler);
     this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
     this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
-    if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
-    if (thread === null) return;
-    thread.observer = this.services;
-    const transferLeadership = driver.transferLeadership.bind(driver);
-    this.#jobs.push(
-      new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
-      new StateComparison({
-        peers,
-        log,
-        workerId,
-        followers,
-        digests: () => thread.digests,
-        applied: () => driver.applied,
-        checkpoint: () => driver.live.whilePaused(() => thread.checkpoint()),
-      }),
-    );
+    host.begin(worker, start, this.services);
   }
 
   /** Resolves when no second copy of the state is left. */

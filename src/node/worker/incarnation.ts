@@ -10,27 +10,22 @@ import { workerTiming } from '../../core/timing.ts';
 import type { Index, WorkerIdentity } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
-import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { MachineHost } from '../machine/host.ts';
 import { AdminCommands } from './apply/admin-commands.ts';
-import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
-import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { changeMembers } from './change-members.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
-import { engineLog } from './engine-log.ts';
 import { statusOf } from './health/worker-status.ts';
+import { startHost } from './hosts.ts';
 import { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
-import { fillerRefusal } from './proposals/filler-refusal.ts';
 import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
-import { onlyByEngine } from './running-worker.ts';
+import type { StateHost } from './running-worker.ts';
 import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
 import { preload } from './supervised-service.ts';
 
@@ -38,10 +33,6 @@ export class WorkerIncarnation {
   readonly identity: WorkerIdentity;
   readonly #options: WorkerIncarnationOptions;
   readonly host: StateHost;
-  /** The thread of the state machine; null if the worker has an engine. */
-  readonly thread: MachineHost | null;
-  /** The server of the engine; null if the worker has a state machine. */
-  readonly engine: EngineHost | null;
   readonly #links: Links;
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #relay: LeaderRelay;
@@ -58,13 +49,11 @@ export class WorkerIncarnation {
   readonly #search: Bootstrap;
   #jobs: BackgroundJobs | null = null;
 
-  private constructor(options: WorkerIncarnationOptions, host: MachineHost | EngineHost) {
+  private constructor(options: WorkerIncarnationOptions, host: StateHost) {
     this.#options = options;
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
     this.host = host;
-    this.thread = host instanceof MachineHost ? host : null;
-    this.engine = host instanceof MachineHost ? null : host;
     const incarnation = randomHex(16);
     const address = options.advertise ?? addressOf(options.host, options.port);
     this.identity = { workerId: options.workerId, incarnation, address };
@@ -84,7 +73,6 @@ export class WorkerIncarnation {
         client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
       },
     });
-    if (this.thread !== null) this.thread.library.fetch = (code) => fetchBundle(this.#bundlePlace, code);
     this.#search = new Bootstrap({
       access: options.access,
       host,
@@ -97,13 +85,10 @@ export class WorkerIncarnation {
   }
 
   static async start(options: WorkerIncarnationOptions): Promise<WorkerIncarnation> {
-    const { machine, crashes } = options;
-    const host = await (isEngine(machine)
-      ? machine.start(crashes)
-      : MachineHost.start({ ...machine, threw: logThrown(options.log) }, crashes));
-    const current = new WorkerIncarnation(options, host);
+    const host = await startHost(options, (code) => fetchBundle(current.#bundlePlace, code));
+    const current: WorkerIncarnation = new WorkerIncarnation(options, host);
     try {
-      for (const name of current.thread?.requiredServices ?? []) await preload(options.serviceTable[name]!);
+      for (const name of host.requiredServices) await preload(options.serviceTable[name]!);
       await current.#links.listen({ host: options.host, port: options.port });
     } catch (error) {
       await current.stop();
@@ -151,32 +136,12 @@ export class WorkerIncarnation {
   }
 
   propose(proposal: Proposal): void {
-    const refusal = proposal.evenIfFull ? null : this.#whyFull(proposal);
-    const { proposals } = this.#options.metrics;
-    if (this.engine !== null && proposal.isFiller !== true)
-      proposals.fail(proposal, onlyByEngine(this.host.machineName));
-    else if (this.#driver === null) proposals.fail(proposal, this.#notBegun());
-    else if (refusal !== null) {
-      // A command must not wait here for the end of an election: if this worker wins it, it has no room.
-      const isLeader = this.#driver.core.role === 'leader';
-      proposals.fail(proposal, isLeader ? refusal : this.#driver.notLeader());
-    } else this.#admit(proposal, this.#driver);
-  }
-
-  #admit(proposal: Proposal, driver: WorkerDriver): void {
-    if (proposal.evenIfFull || proposal.isFiller === true || this.#jobs === null) driver.propose(proposal);
-    else this.#jobs.services.admission.propose(proposal);
-  }
-
-  #whyFull({ isFiller }: Proposal): ScriptoriumError | null {
-    const memory = this.thread?.memory ?? null;
-    if (isFull(memory)) return memoryFull(memory);
-    return isFiller === true && this.#jobs !== null ? fillerRefusal(this.#jobs.snapshots.status) : null;
+    if (this.#jobs === null) this.#options.metrics.proposals.fail(proposal, this.#notBegun());
+    else this.#jobs.services.propose(proposal);
   }
 
   read(query: Uint8Array, timeoutMillis: number, signal?: AbortSignal): Promise<Uint8Array> {
     const driver = this.#driver;
-    if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
     const answer = this.#jobs?.services.read(query, timeoutMillis, signal);
     return answer ?? new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
@@ -261,7 +226,7 @@ export class WorkerIncarnation {
       configuration,
       snapshot,
       proposals: this.#options.proposals,
-      memory: this.thread === null ? undefined : this.#memory,
+      memory: this.host.keepsBatches ? undefined : this.#memory,
       host: this.host,
       metrics: this.#options.metrics,
       random,
@@ -275,7 +240,7 @@ export class WorkerIncarnation {
       isHeld: () => !this.host.isNamed || this.#jobs?.deploys.holdsWrites === true,
       changed: () =>
         systemClock.afterThis(() => {
-          this.engine?.changed();
+          this.host.changed();
           this.#jobs?.deploys.changed();
           this.#jobs?.services.changed();
         }),
@@ -290,21 +255,21 @@ export class WorkerIncarnation {
       ...common,
       restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
     });
-    this.engine?.begin(engineLog(this.#driver, snapshot));
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
-    this.#jobs = new BackgroundJobs({
-      options: this.#options,
-      driver: this.#driver,
-      members: this.#members,
-      adminCommands,
-      host: this.host,
-      incarnation: this.identity.incarnation,
-      thread: this.thread,
-      engine: this.engine,
-      followers: () => this.#followers,
-      changeMembers: this.#backend().changeMembers,
-      restart: (cause, needs) => void this.#end(cause, needs),
-    });
+    this.#jobs = new BackgroundJobs(
+      {
+        options: this.#options,
+        driver: this.#driver,
+        members: this.#members,
+        adminCommands,
+        host: this.host,
+        incarnation: this.identity.incarnation,
+        followers: () => this.#followers,
+        changeMembers: this.#backend().changeMembers,
+        restart: (cause, needs) => void this.#end(cause, needs),
+      },
+      snapshot,
+    );
     this.#jobs.services.changed();
   }
 

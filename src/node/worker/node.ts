@@ -27,8 +27,8 @@ import { Proposer } from '../client/proposer.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
-import { isEngine } from './apply/engine.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
+import { isEngine } from './engine.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
@@ -145,7 +145,7 @@ export abstract class BareWorker implements LogService {
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;
       const view = driver?.clusterView ?? unavailableView(this.#noContact());
-      return { ...view, applied: driver?.applied ?? 0, engineFault: this.#current?.engine?.whyNotReady };
+      return { ...view, applied: driver?.applied ?? 0, engineFault: this.#current?.host.whyNotReady };
     }, this.#log);
     this.address = options.advertise ?? addressOf(options.host, options.port);
     this.failed = new Promise((resolve) => {
@@ -161,15 +161,16 @@ export abstract class BareWorker implements LogService {
     { clock = systemClock, bundle, execArgv }: SharedParts = {},
   ): Promise<Worker> {
     checkServerRuntime();
-    const taken = Object.keys(options.services ?? {}).find((name) => name in builtIn);
+    const given = options.machine;
+    const brought = { ...(isEngine(given) && given.services), ...builtIn };
+    const taken = Object.keys(options.services ?? {}).find((name) => name in brought);
     if (taken !== undefined)
       throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken; choose another`);
-    const serviceTable = { ...options.services, ...builtIn };
+    const serviceTable = { ...options.services, ...brought };
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
-      const given = options.machine;
       const machine = isEngine(given)
         ? given
         : {
@@ -191,7 +192,7 @@ export abstract class BareWorker implements LogService {
 
   /** The names of the services that the state machine requires; none while it is being rebuilt. */
   get requiredServices(): readonly string[] {
-    return this.#current?.thread?.requiredServices ?? [];
+    return this.#current?.host.requiredServices ?? [];
   }
 
   /** @internal */

@@ -29,8 +29,8 @@ import type { ObjectId } from '../../wire/objects.ts';
 import type { LogService } from '../client/log-service.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
-import { type Engine, isEngine } from './apply/engine.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
+import { type Engine, isEngine } from './engine.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
@@ -73,8 +73,8 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
   readonly scribes: readonly string[];
   /** Port to listen on. It must not be 0: other servers find this worker by its port. */
   readonly port: number;
-  /** The state machine. */
-  readonly machine: MachineOptions;
+  /** The state machine, or an engine that holds the state in its place. */
+  readonly machine: MachineOptions | Engine;
   /**
    * Your own services by their names (a letter, then up to 63 letters, digits or `-`), the same on all workers. They all run, and
    * are offered queries in this order. See `scriptorium/service`.
@@ -138,7 +138,7 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
   readonly replaceAfterMillis?: number | undefined;
 }
 
-/** Inside this package, an engine may hold the state in place of a state machine. */
+/** The options with what only this package gives: shared security, and more about the thread. */
 export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
   readonly machine: MachineHostOptions | Engine;
 }
@@ -219,6 +219,14 @@ function checkServices(services: unknown): void {
   }
 }
 
+/** An engine is an object of its maker's, so it may have any other fields. */
+function checkEngine({ name, start, status, services = {} }: Engine): void {
+  checkArgument('machine.name', name, TEXT);
+  checkArgument('machine.start', start, FUNCTION);
+  checkArgument('machine.status', status, FUNCTION);
+  checkServices(services);
+}
+
 const checkEach = optionsCheck<WorkerNodeOptions>({
   ...SERVER_RULES,
   ...BATCH_RULES,
@@ -227,7 +235,9 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
   scribes: required(ADDRESSES),
   port: required({ ...integer(1, 65_535), expected: 'a fixed port from 1 to 65535: others find the worker by it' }),
   machine: required({
-    ...nested((machine, path) => isEngine(machine as object) || checkMachine(machine, path)),
+    ...nested((machine, path) =>
+      isEngine(machine as object) ? checkEngine(machine as Engine) : checkMachine(machine, path),
+    ),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),
   services: nested(checkServices),

@@ -1,13 +1,15 @@
-/** What the background jobs of an incarnation work with. They never call the incarnation or the node. */
+/** What the parts of an incarnation work with. They never call the incarnation or the node. */
 
-import { ScriptoriumError } from '../../base/errors.ts';
+import type { ScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Incarnation, Index } from '../../core/types.ts';
+import type { Incarnation, Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
+import type { Program } from '../machine/code.ts';
 import type { MachineHost } from '../machine/host.ts';
 import type { AdminCommands } from './apply/admin-commands.ts';
-import type { EngineHost, StateHost } from './apply/engine.ts';
+import type { ApplyTarget } from './apply/applier.ts';
 import type { WorkerDriver } from './driver.ts';
+import type { StateCopy } from './engine.ts';
 import type { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 
@@ -17,10 +19,7 @@ export interface RunningWorker {
   readonly driver: WorkerDriver;
   readonly members: Members;
   readonly adminCommands: AdminCommands;
-  /** What holds the state: it is either `thread` or `engine`, and the other one is null. */
   readonly host: StateHost;
-  readonly thread: MachineHost | null;
-  readonly engine: EngineHost | null;
   readonly peers: Peers;
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;
@@ -32,5 +31,27 @@ export interface RunningWorker {
   restart(cause: unknown, needs: Index): void;
 }
 
-export const onlyByEngine = (name: string): ScriptoriumError =>
-  new ScriptoriumError('BAD_OPTION', `this worker runs ${name} and no state machine; connect a client of ${name}`);
+/** What holds the state of a worker: the thread of a state machine, or the server of an engine. */
+export interface StateHost
+  extends Omit<ApplyTarget, 'swap'>,
+    Readonly<Pick<MachineHost, 'machineName' | 'isNamed' | 'code' | 'loggedCode' | 'requiredServices'>>,
+    Pick<MachineHost, 'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'swap' | 'restore' | 'stop'> {
+  /** The first order in a log, which says what the log is for. */
+  readonly naming: Swap;
+  /** Why the state could not serve a client now; null if it could. */
+  readonly whyNotReady: string | null;
+  /** The error for a command of the worker's clients; null if the state takes them. */
+  readonly commandRefusal: ScriptoriumError | null;
+  /** True if it may use the bytes of a batch after it has applied it, so that their memory cannot be reused. */
+  readonly keepsBatches: boolean;
+  /** Copies the state for a snapshot. Null if the worker must build a second state machine for that. */
+  readonly copy: (() => Promise<StateCopy>) | null;
+  /** For what only a state machine can do: second copies, and other code. An engine throws BAD_OPTION. */
+  asThread(): MachineHost;
+  /** What a thread would run for this code; null for an engine. Rejects with CODE_MISSING. */
+  programOf(code: MachineCode): Promise<Program | null>;
+  /** Called once, before the first batch. `start`: the snapshot from which the state was restored. */
+  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void;
+  /** Called when the role or the leader may have changed. */
+  changed(): void;
+}

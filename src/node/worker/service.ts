@@ -123,6 +123,15 @@ export interface WorkerContext {
   takesSnapshots(): boolean;
   /** Has a snapshot taken, proven and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
   takeSnapshot(): Promise<Snapshot>;
+  /** A snapshot of what this very worker has applied, which no other is asked to take. It rejects for the same reasons. */
+  takeOwnSnapshot(): Promise<Snapshot>;
+  /**
+   * Drops this worker's state, which ends all services, and builds it from a snapshot that covers the entry `index`. Does nothing
+   * while there is none, or while this worker leads. `reason` is for its log. Rejects if the scribes do not answer.
+   */
+  restoreFrom(index: Index, reason: string): Promise<void>;
+  /** Hands the lead to the worker with this incarnation. Resolves within an election timeout: true on success. */
+  transferLeadership(to: string): Promise<boolean>;
   /** What the scribes store, for a service that copies it. Its links stay open until `signal` is aborted. */
   openHistory(signal: AbortSignal): StoredHistory;
   /** Large immutable files on the scribes. The service closes the store. A cluster has one, and the named logs use it. */

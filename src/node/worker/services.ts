@@ -6,14 +6,20 @@ import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore } from '../../net/rpc/packs.ts';
+import { listSnapshots } from '../../net/rpc/snapshots.ts';
+import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import type { SnapshotsStatus } from '../../net/status/status.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
 import { Admission } from './proposals/admission.ts';
+import type { Proposal } from './proposals/proposals.ts';
 import type { RunningWorker } from './running-worker.ts';
 import type { Caller, ColdTier, WorkerContext } from './service.ts';
+import type { SnapshotScheduler } from './snapshots/scheduler.ts';
+import type { Snapshots } from './snapshots/snapshots.ts';
 import { HistoryOnScribes } from './stored-history.ts';
 import { SupervisedService, type Supervision } from './supervised-service.ts';
 
@@ -21,20 +27,21 @@ const LOCAL_READ_MILLIS = 10_000;
 const FINITE = rule('a finite number', Number.isFinite);
 
 export class Services {
-  /** Commands pass it on their way to the log. */
-  readonly admission: Admission;
+  readonly #admission: Admission;
   readonly #worker: RunningWorker;
-  readonly #takeSnapshot: WorkerContext['takeSnapshot'];
+  readonly #snapshots: Snapshots;
+  readonly #scheduler: SnapshotScheduler;
   readonly #supervision: Supervision;
   #running: readonly SupervisedService[] = [];
 
-  constructor(worker: RunningWorker, takeSnapshot: WorkerContext['takeSnapshot']) {
+  constructor(worker: RunningWorker, snapshots: Snapshots, scheduler: SnapshotScheduler) {
     const { options, driver } = worker;
     this.#worker = worker;
-    this.#takeSnapshot = takeSnapshot;
+    this.#snapshots = snapshots;
+    this.#scheduler = scheduler;
     driver.tally.watch = (batch) => this.#committed(batch);
     this.#supervision = { clock: systemClock, log: options.log, contextOf: (signal) => this.#contextOf(signal) };
-    this.admission = new Admission({
+    this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
       admit: (bytes) => this.#admit(bytes),
@@ -44,12 +51,12 @@ export class Services {
 
   /** Call this at the start, and when the role, the configuration or the state machine's code may have changed. */
   changed(): void {
-    const { options, driver, thread, signal } = this.#worker;
+    const { options, driver, host, signal } = this.#worker;
     if (signal.aborted) return;
     const before = this.#running;
     const { configuration } = driver.core.configuration;
     this.#running = Object.entries(options.serviceTable).flatMap(([name, source]) => {
-      const isRequired = thread?.requiredServices.includes(name) === true;
+      const isRequired = host.requiredServices.includes(name);
       if (!(isRequired || typeof source === 'function' || source.isWanted?.(configuration) === true)) return [];
       const service = before.find((one) => one.name === name) ?? new SupervisedService(name, source, this.#supervision);
       service.isRequired = isRequired;
@@ -59,7 +66,7 @@ export class Services {
     for (const service of this.#running)
       if (before.includes(service)) service.changed();
       else service.start();
-    this.admission.resume();
+    this.#admission.resume();
   }
 
   applied(reports: Reports): void {
@@ -67,6 +74,16 @@ export class Services {
       if (typeof reports !== 'string') service.applied(reports?.[service.name]);
       else if (service.isRequired) service.missedReport(reports);
       else service.applied(undefined);
+  }
+
+  /** Refuses a proposal, has it wait for a service, or passes it to the driver. Synthetic load never reaches the state. */
+  propose(proposal: Proposal): void {
+    const { options, driver, host } = this.#worker;
+    const { isFiller = false, evenIfFull } = proposal;
+    const refusal = (isFiller ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyNoRoom(isFiller));
+    if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
+    else if (evenIfFull || isFiller) driver.propose(proposal);
+    else this.#admission.propose(proposal);
   }
 
   /** Null if the query is for the state machine. */
@@ -97,8 +114,24 @@ export class Services {
 
   async stop(): Promise<void> {
     const stopping = this.#running.map((service) => service.stop());
-    this.admission.resume(); // the driver, which stops next, answers what was held
+    this.#admission.resume(); // the driver, which stops next, answers what was held
     await Promise.all(stopping);
+  }
+
+  #whyNoRoom(isFiller: boolean): ScriptoriumError | null {
+    const { driver, host } = this.#worker;
+    const { memory } = host;
+    const refusal = isFull(memory) ? memoryFull(memory) : isFiller ? fillerRefusal(this.#snapshots.status) : null;
+    // A command must not wait here for the end of an election: if this worker wins it, it has no room.
+    return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
+  }
+
+  async #restoreFrom(index: Index, reason: string, signal: AbortSignal): Promise<void> {
+    const { options, driver, members, restart } = this.#worker;
+    const snapshots = await listSnapshots(options.access, members.scribeAddresses, signal);
+    const isCovered = snapshots.some(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= index);
+    if (isCovered && driver.core.role !== 'leader')
+      restart(new ScriptoriumError('STATE_MACHINE_FAILED', reason), index);
   }
 
   /** A worker that does not lead holds nothing back, so that clients hear at once where the leader is. */
@@ -129,8 +162,8 @@ export class Services {
   }
 
   async #livePacks(index: Index, codeSince: Index): Promise<PackCatalog | null> {
-    const { driver, thread } = this.#worker;
-    if (thread !== null && driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
+    const { driver } = this.#worker;
+    if (driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
     const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
     if (down !== undefined) throw down.unavailable;
     return (await this.#lastWith('livePacks')?.hooks?.livePacks?.(index)) ?? null;
@@ -150,7 +183,7 @@ export class Services {
   }
 
   #contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'> {
-    const { options, driver, members, thread, host, incarnation, peers, followers, changeMembers } = this.#worker;
+    const { options, driver, members, host, incarnation, peers, followers, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
     const read: WorkerContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
@@ -169,7 +202,7 @@ export class Services {
       client: options.service,
       isLeader: () => driver.core.role === 'leader',
       loggedMillis: () => options.loggedClock.now(),
-      memory: () => thread?.memory ?? null,
+      memory: () => host.memory,
       configuration,
       changeConfiguration: async (change) => {
         // A service may also say which packs are cold, which no client can.
@@ -183,7 +216,7 @@ export class Services {
       read,
       barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
       readApplied: (query, index = 0) => this.#readApplied(query, index),
-      resumeWrites: () => this.admission.resumeSoon(),
+      resumeWrites: () => this.#admission.resumeSoon(),
       scribeStatuses: async () => {
         scribes.learn(driver.core.configuration.id.index, configuration());
         await scribes.poll();
@@ -191,7 +224,10 @@ export class Services {
       },
       followers: () => peers.workers(followers()),
       takesSnapshots: () => host.canSnapshot && options.snapshotLogBytes !== 0,
-      takeSnapshot: this.#takeSnapshot,
+      takeSnapshot: () => this.#scheduler.takeNow(),
+      takeOwnSnapshot: () => this.#snapshots.takeApplied(),
+      restoreFrom: (index, reason) => this.#restoreFrom(index, reason, signal),
+      transferLeadership: (to) => driver.transferLeadership(to),
       openHistory: (until) => new HistoryOnScribes(this.#worker, until),
       openPacks: () =>
         openPackStore(options.access, () => ({ ...storageOf(configuration()), scribes: members.voterAddresses })),
@@ -199,4 +235,17 @@ export class Services {
       coldTier: () => this.#coldTier(),
     };
   }
+}
+
+/** Fewer failures in a row may be due to a server that has restarted. */
+const MAX_FAILURES = 3;
+
+/** Filler leaves the disks only when a snapshot covers it. So a leader that gets no snapshots takes none unasked. */
+function fillerRefusal({ logBytes, failures, lastError }: SnapshotsStatus): ScriptoriumError | null {
+  if (logBytes !== null && failures < MAX_FAILURES) return null;
+  const why =
+    logBytes === null
+      ? 'this cluster takes no snapshots; give its state machine `snapshot` and `restore`, and leave `snapshotLogBytes` on'
+      : `its snapshots fail (${lastError}); mend that first`;
+  return new ScriptoriumError('SNAPSHOT_REFUSED', `no filler was appended, as it would stay in the log: ${why}`);
 }

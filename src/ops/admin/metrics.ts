@@ -204,16 +204,6 @@ export function workerMetrics(
     counter('scriptorium_worker_elections_total', 'Elections that the worker began.', metrics.elections),
     counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', metrics.leaderships),
     counter('scriptorium_worker_restarts_total', 'How often its state machine was built anew.', metrics.restarts),
-    counter(
-      'scriptorium_worker_engine_comparisons_total',
-      'How often it had all keys of its engine compared, as leader.',
-      metrics.comparisons,
-    ),
-    counter(
-      'scriptorium_worker_engine_differences_total',
-      "How often its engine differed from the leader's.",
-      metrics.differences,
-    ),
     gauge(
       'scriptorium_worker_state_memory_ratio',
       'Part of the memory for the state that the state needs. From 0.75 on, commands are refused.',

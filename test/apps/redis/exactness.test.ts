@@ -5,10 +5,10 @@ import { test } from 'node:test';
 import { ConsumerWatch } from '../../../src/apps/redis/exactness/consumer-watch.ts';
 import { EffectScan } from '../../../src/apps/redis/exactness/effect-scan.ts';
 import { policyFor } from '../../../src/apps/redis/exactness/policy.ts';
-import { explainRefusals } from '../../../src/apps/redis/exactness/refusal-reasons.ts';
 import { Rewriter } from '../../../src/apps/redis/exactness/rewriter.ts';
 import { SuspectKeys } from '../../../src/apps/redis/exactness/suspect-keys.ts';
 import { EXACT, GUARDED, namesIn, REFUSED } from '../../../src/apps/redis/exactness/table.ts';
+import { explainRefusals } from '../../../src/apps/redis/primary.ts';
 import { command } from '../../../src/apps/resp/encode-command.ts';
 import { ROOT } from '../../harness/root.ts';
 
@@ -67,13 +67,13 @@ test('a stream whose new consumer is not replicated yet is named, so that checks
   assert.deepEqual(consumers.streams, ['jobs', 'mails']);
 });
 
-test('an inexact value is followed if it is renamed just before it is mended, but not afterwards', () => {
+test('an inexact value is followed if it is renamed just before it is repaired, but not afterwards', () => {
   const keys = new SuspectKeys(new Set(['sort']));
   const see = (line: string): void => keys.see(new EffectScan(SuspectKeys.NAMES).find(command(...line.split(' ')))[0]!);
   see('SORT ids BY weight:* STORE new');
   keys.take();
   see('RENAME new ranking');
-  keys.mended();
+  keys.repaired();
   see('COPY new other');
   assert.deepEqual(keys.differing, ['ranking']);
 });

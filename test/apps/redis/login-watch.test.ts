@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { watchForLogin } from '../../../src/apps/redis/login-watch.ts';
+import { watchForLogin } from '../../../src/apps/redis/engine.ts';
 
 const BEFORE_LOGIN = '-NOAUTH Authentication required.\r\n+RESET\r\n-WRONGPASS invalid username-password pair\r\n';
 

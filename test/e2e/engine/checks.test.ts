@@ -2,8 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { verify } from '../../../src/apps/redis/comparison/verify.ts';
-import { type Step, takeStep, without } from '../../../src/apps/redis/comparison/walk.ts';
+import { type Step, takeStep, verify, without } from '../../../src/apps/redis/comparison/checks.ts';
 import { Control } from '../../../src/apps/redis/process/control.ts';
 import { WORKER_USER } from '../../../src/apps/redis/process/login.ts';
 import { checkEntry, checkIn } from '../../../src/apps/redis/replication/entries.ts';

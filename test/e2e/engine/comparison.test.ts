@@ -1,7 +1,8 @@
-/** Servers that differ from the leader's are found and mended, and equal ones are left alone. */
+/** Servers that differ from the leader's are found and repaired, and equal ones are left alone. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { redisIn } from '../../../src/apps/redis/status.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
@@ -17,10 +18,10 @@ const hide = (client: RedisClient, script: string): Promise<unknown> =>
 const differenceOf = (cluster: Cluster, id: string) =>
   until(
     `a difference on ${id}`,
-    async () => (await cluster.workerStatus(id))?.engine?.contents?.difference ?? undefined,
+    async () => redisIn(await cluster.workerStatus(id))?.contents?.difference ?? undefined,
   );
 
-test('a server that differs is mended from the leader, and does not lead meanwhile', NEEDS_REDIS, (context) =>
+test('a server that differs is repaired from the leader, and does not lead meanwhile', NEEDS_REDIS, (context) =>
   withCluster(OPTIONS, async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const client = await RedisClient.connect(leader.redis);
@@ -35,14 +36,14 @@ test('a server that differs is mended from the leader, and does not lead meanwhi
       assert.equal(await askOwnServer(cluster, follower.id, 'get', 'colour'), 'red');
     });
 
-    await context.test('a write to a follower, whose turn to lead comes before it is mended', async () => {
+    await context.test('a write to a follower, whose turn to lead comes before it is repaired', async () => {
       const right = cluster.workers.find(({ id }) => id !== leader.id && id !== follower.id)!;
       await askOwnServer(cluster, follower.id, 'config', 'set', 'replica-read-only', 'no');
       await askOwnServer(cluster, follower.id, 'set', 'colour', 'black');
       await differenceOf(cluster, follower.id);
       cluster.process(right.id).kill('SIGSTOP');
       await cluster.process(leader.id).killHard();
-      // The leader may have stored its snapshot just before. Then the server is mended already when it comes to lead.
+      // The leader may have stored its snapshot just before. Then the server is repaired already when it comes to lead.
       await until('the lead', async () => (await cluster.workerStatus(follower.id))?.role === 'leader' || undefined);
       cluster.process(right.id).kill('SIGCONT');
       assert.equal(await (await RedisClient.connect(follower.redis)).call('GET', 'colour'), 'red');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { checkedRdb } from '../../../src/apps/redis/process/rdb-check.ts';
 import { connectWhenUp, startServer } from '../../../src/apps/redis/process/server.ts';
 import { EMPTY_STATE } from '../../../src/apps/redis/replication/feed.ts';
+import { checkedRdb } from '../../../src/apps/redis/replication/snapshot-format.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { NEEDS_REDIS, REDIS_SERVER } from './servers.ts';
 

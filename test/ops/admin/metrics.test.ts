@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { logsMetrics, logsStatus } from '../../../src/apps/logs/server/status.ts';
+import { comparisonMetrics } from '../../../src/apps/redis/status.ts';
 import { httpMetrics } from '../../../src/apps/streams/http/status.ts';
 import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -47,7 +48,12 @@ function printed(): readonly string[] {
     record,
     { endsMillis: 9000 },
     judge({ cluster: madeUpCluster({ quorum: false }) }),
-    [...logsMetrics(logs), ...archiveMetrics(undefined), ...http],
+    [
+      ...logsMetrics(logs),
+      ...archiveMetrics(undefined),
+      ...http,
+      ...comparisonMetrics({ comparisons: 1, differences: 0 }),
+    ],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
   return [worker, scribe];

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { logsStatus } from '../../../src/apps/logs/server/status.ts';
+import { differenceFinding } from '../../../src/apps/redis/status.ts';
 import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
 import type { LinksStatus } from '../../../src/net/links/links.ts';
@@ -287,11 +288,8 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     "an engine that differs from the leader's",
     {
       w2: {
-        engine: {
-          address: '',
-          hasUsers: false,
-          sentinel: null,
-          contents: { changes: 1, difference: { index: 7, what: 'a key' } },
+        services: {
+          comparison: { findings: [differenceFinding('w2', { changes: 1, difference: { index: 7, what: 'a key' } })] },
         },
       },
     },

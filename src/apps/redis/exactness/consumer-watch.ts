@@ -61,7 +61,7 @@ export class ConsumerWatch {
   readonly #settled = new Map<string, Guess>();
   /** The keys of those. */
   readonly #keys = new Set<string>();
-  /** The guesses of the last `mend`, whose streams may have been copied just before it. */
+  /** The guesses of the last `repair`, whose streams may have been copied just before it. */
   #asked: readonly Guess[] = [];
   #connections = 0;
 
@@ -117,7 +117,7 @@ export class ConsumerWatch {
   }
 
   /** `call` sends a command to the leader's server. */
-  async mend(call: (bytes: Buffer) => Promise<unknown>): Promise<void> {
+  async repair(call: (bytes: Buffer) => Promise<unknown>): Promise<void> {
     if (this.#settled.size > MAX_GUESSES) {
       this.#settled.clear();
       this.#keys.clear();

@@ -34,7 +34,7 @@ export class SuspectKeys {
   readonly #guards: ReadonlySet<Guard>;
   #database = '0';
   #suspects = new Map<string, Suspect>();
-  /** Those of the last `take`. A client may carry their values elsewhere before they are mended. */
+  /** Those of the last `take`. A client may carry their values elsewhere before they are repaired. */
   #taken = new Map<string, Suspect>();
 
   constructor(guards: ReadonlySet<Guard>) {
@@ -57,7 +57,7 @@ export class SuspectKeys {
     else if (!this.isEmpty || this.#taken.size > 0) this.#follow(name, words);
   }
 
-  /** Returns the commands that mend all keys which were noted, and forgets them. */
+  /** Returns the commands that repair all keys which were noted, and forgets them. */
   take(): readonly Buffer[] {
     this.#taken = this.#suspects;
     this.#suspects = new Map();
@@ -71,7 +71,7 @@ export class SuspectKeys {
   }
 
   /** Must be called when the effects of the commands from `take` were seen. */
-  mended(): void {
+  repaired(): void {
     if (this.#taken.size > 0) this.#taken.clear();
   }
 

@@ -1,6 +1,6 @@
 /** A connection to any Redis server, for keys and values of any bytes. It is never opened again, so nothing is executed twice. */
 import type { Socket } from 'node:net';
-import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../../../service.ts';
 import { command } from '../../resp/encode-command.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';
 import type { Endpoint } from './endpoint.ts';

@@ -1,7 +1,9 @@
 /** Looks after a Redis server once a second: notices if it hangs, takes no connections, has changed, or has refused effects. */
-import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
-import { PeriodicTask } from '../../../base/periodic-task.ts';
-import { AdmissionCheck, type AdmissionCheckOptions } from './admission-check.ts';
+
+import { type Logger, PeriodicTask, pause, setStallAwareTimeout, systemClock } from '../../../service.ts';
+import { command } from '../../resp/encode-command.ts';
+import type { Control } from './control.ts';
+import { dial } from './login.ts';
 
 const POLL_MILLIS = 1000;
 
@@ -62,5 +64,86 @@ export class HealthCheck {
     const refused = Number(info.get('unexpected_error_replies') ?? 0);
     if (refused > this.#refused) this.#options.refused();
     this.#refused = refused;
+  }
+}
+
+/** So many checks in a row must fail alike before something is done about it. */
+const MAX_FAILURES = 3;
+const ANSWER_MILLIS = 200;
+const FULL = 'max number of clients reached';
+const PING = command('PING');
+
+interface AdmissionCheckOptions {
+  readonly control: Control;
+  readonly log: Logger;
+  /** Whether the server is meant to serve clients now, and has none. */
+  isUnused(): boolean;
+}
+
+/** Finds out whether a Redis server takes new connections. The worker's own are old, and work on when no client can get in. */
+class AdmissionCheck {
+  readonly #options: AdmissionCheckOptions;
+  /** `maxclients` as the server was started with. */
+  readonly #maxClients: Promise<string>;
+  #failures = 0;
+  #refusal: string | null = null;
+
+  constructor(options: AdmissionCheckOptions) {
+    this.#options = options;
+    this.#maxClients = options.control.setting('maxclients');
+    this.#maxClients.catch(() => {}); // reported by the check that needs it
+  }
+
+  /** Why the server took no connection at the last check; null if it did. */
+  get whyNot(): string | null {
+    return this.#refusal === null ? null : `the Redis server takes no new connections: ${this.#refusal}`;
+  }
+
+  /** Rejects if the server must be replaced. One that is full of clients is not: the next one would be just as full. */
+  async check(): Promise<void> {
+    const { control, log, isUnused } = this.#options;
+    const refusal = await this.#probe();
+    this.#failures = refusal === this.#refusal ? this.#failures + 1 : 1;
+    this.#refusal = refusal;
+    if (refusal === null || this.#failures < MAX_FAILURES) return;
+    if (refusal === FULL) {
+      const maxClients = await this.#maxClients;
+      const [, now] = (await control.retry(command('CONFIG', 'GET', 'maxclients'))) as readonly string[];
+      if (Number(now) < Number(maxClients)) {
+        // Whoever has lowered it cannot connect to undo that.
+        await control.retry(command('CONFIG', 'SET', 'maxclients', maxClients));
+        log.warn({ from: now, to: maxClients }, 'a lowered `maxclients` kept clients out, and was set back');
+        return;
+      }
+      if (!isUnused()) return;
+    }
+    throw new Error(`${this.whyNot}`);
+  }
+
+  /** Resolves with the reason if a new connection is not served. */
+  async #probe(): Promise<string | null> {
+    const { control } = this.#options;
+    const socket = dial(control.login);
+    const answered = new Promise<string | null>((resolve) => {
+      socket.once('data', (line: Buffer) => resolve(line.includes(FULL) ? FULL : null));
+      socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+        // A full server closes at once, so the login may fail to be written before its answer is read.
+        if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
+        else if (code !== 'EAGAIN') resolve(message); // its backlog also fills during a long command
+      });
+    });
+    // A server that is at work answers nobody. Only one that answers others meanwhile is to blame.
+    let isOver = false;
+    const ignored = async (): Promise<string> => {
+      for (let round = 0; round < 3 && !isOver; round++) {
+        await pause(ANSWER_MILLIS);
+        if (!isOver) await control.retry(PING).catch(() => {});
+      }
+      return 'it does not accept them, and may be out of file descriptors';
+    };
+    return await Promise.race([answered, ignored()]).finally(() => {
+      isOver = true;
+      socket.destroy();
+    });
   }
 }

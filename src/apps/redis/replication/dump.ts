@@ -1,7 +1,6 @@
 /** Gets the whole state of a Redis server in its format RDB. The server forks for that, and goes on meanwhile. */
 import type { Socket } from 'node:net';
-import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
-import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
+import { SNAPSHOT_BLOCK_BYTES, setStallAwareTimeout, systemClock } from '../../../service.ts';
 import { command } from '../../resp/encode-command.ts';
 import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';

@@ -1,7 +1,8 @@
 /** The Sentinel ports of the other workers. The leader knows all workers that run, and each of them tells its own port. */
-import { idleClock } from '../../../base/clock.ts';
-import { splitAddress } from '../../../net/address.ts';
-import type { workerStatus } from '../../../net/rpc/status-queries.ts';
+
+import { splitAddress, type workerStatus } from '../../../hosting.ts';
+import { idleClock } from '../../../service.ts';
+import { redisIn } from '../status.ts';
 
 /** However many clients ask, the workers are asked no more often than this. */
 const FRESH_MILLIS = 250;
@@ -64,7 +65,7 @@ export class OtherSentinels {
       this.#asking.add(worker);
       const status = await this.#options.ask(worker);
       this.#asking.delete(worker);
-      const sentinel = status?.engine?.sentinel;
+      const sentinel = redisIn(status)?.sentinel;
       if (status === null) this.#markDown(worker);
       else if (sentinel?.name === this.#options.name && isAddress(sentinel.address))
         this.#markUp(worker, sentinel.address);

@@ -1,6 +1,6 @@
 /** The replies of a Redis Sentinel whose form depends on the version of the protocol, and how it describes servers. */
 import { createHash } from 'node:crypto';
-import { splitAddress } from '../../../net/address.ts';
+import { splitAddress } from '../../../hosting.ts';
 import * as resp from '../../resp/encode.ts';
 import type { OtherSentinel } from './other-sentinels.ts';
 import type { Leader } from './sentinel.ts';

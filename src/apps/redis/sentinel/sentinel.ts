@@ -2,9 +2,11 @@
  * What a worker knows as a Redis Sentinel: where the leader's Redis port is, and which other Sentinels there are. It decides
  * nothing. The election does, and the worker tells it. See docs/decisions/0073-redis-clients.md.
  */
+
 import { EventEmitter, once } from 'node:events';
-import { idleClock } from '../../../base/clock.ts';
+import { idleClock } from '../../../service.ts';
 import type { RedisHost } from '../host.ts';
+import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
 
 /** How long a question waits for the end of an election. Clients commonly give a Sentinel half a second or more. */
@@ -90,7 +92,7 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
 
   async #askLeader(worker: string, term: number): Promise<void> {
     this.#asking = term;
-    const address = (await this.#options.ask(worker))?.engine?.address;
+    const address = redisIn(await this.#options.ask(worker))?.address;
     if (this.#asking !== term) return;
     this.#asking = null;
     if (isAddress(address) && this.#elected?.term === term) this.#found({ address, term });

@@ -1,9 +1,9 @@
 /** `redis import | export`: moves data into a cluster with the Redis engine, and out of its backups. */
 import { createInterface } from 'node:readline';
 import { endpointOf } from '../../../apps/redis/migration/endpoint.ts';
-import { rdbIn } from '../../../apps/redis/migration/export-backup.ts';
 import { importFile } from '../../../apps/redis/migration/import-file.ts';
 import { importServer } from '../../../apps/redis/migration/import-server.ts';
+import { rdbIn } from '../../../apps/redis/replication/snapshot-format.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';

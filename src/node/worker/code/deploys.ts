@@ -9,9 +9,9 @@ import type { Index, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { SwapStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
-import { isSameCode, namingCommand, versionOf } from '../../machine/code.ts';
+import { isSameCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
-import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
+import type { RunningWorker } from '../running-worker.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
 import { proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
@@ -89,15 +89,14 @@ export class Deploys {
   }
 
   get #thread(): MachineHost {
-    const { thread, host } = this.#worker;
-    if (thread === null) throw onlyByEngine(host.machineName);
+    const thread = this.#worker.host.asThread();
     if (versionOf(thread.code) === null) return thread;
-    throw new ScriptoriumError('CHANGE_REFUSED', `the ${host.machineName} of this program cannot be replaced`);
+    throw new ScriptoriumError('CHANGE_REFUSED', `the ${thread.machineName} of this program cannot be replaced`);
   }
 
   /** This worker's own code if the log does not name it. Once command lines have caught up with a swap, it overrides nothing. */
   get #wanted(): MachineCode | null {
-    const logged = this.#worker.thread?.loggedCode ?? null;
+    const logged = this.#worker.host.loggedCode;
     if (logged === null || versionOf(logged) !== null) return null;
     const { own } = this.#thread.library;
     if (isSameCode(own, logged)) return logged.overrides !== undefined && own.file === logged.file ? own : null;
@@ -135,10 +134,10 @@ export class Deploys {
   }
 
   async #store(code: MachineCode): Promise<void> {
-    const { thread, driver, members, options, signal } = this.#worker;
+    const { host, driver, members, options, signal } = this.#worker;
     const key = this.#keyOf(code);
-    const program = await thread?.library.programOf(code);
-    if (program !== undefined && 'text' in program)
+    const program = await host.programOf(code);
+    if (program !== null && 'text' in program)
       await storeBundle(
         { access: options.access, scribes: members.voterAddresses, signal },
         driver.core.configuration.configuration,
@@ -195,12 +194,12 @@ export class Deploys {
   }
 
   async #nameMachine(): Promise<void> {
-    const { host, thread, adminCommands } = this.#worker;
+    const { host, adminCommands } = this.#worker;
     if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
     this.#isNaming = true;
     await this.#attempt(async () => {
       await this.#store(host.code);
-      await adminCommands.swap(namingCommand(host.machineName, thread?.code));
+      await adminCommands.swap(host.naming);
     });
     this.#isNaming = false;
   }

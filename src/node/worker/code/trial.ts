@@ -67,7 +67,7 @@ export function tryOnLastState(
 async function followLive(worker: RunningWorker, copy: Shadow): Promise<Checkpoint> {
   const unsure = await catchUp(worker);
   if (unsure !== null) throw unsure;
-  const live = await worker.driver.live.whilePaused(() => (worker.thread as MachineHost).checkpoint());
+  const live = await worker.driver.live.whilePaused(() => worker.host.asThread().checkpoint());
   await copy.catchUp(live.index);
   return live;
 }
@@ -95,14 +95,13 @@ export async function withReplay(
   { from, to }: Swap,
   use: (compare: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
-  const { thread } = worker;
   const compare = async (copy: Shadow): Promise<Index> => {
     const live = await followLive(worker, copy);
     const difference = differenceOf(live, await copy.host.checkpoint());
     if (difference !== null) throw failed(`it ${difference}`);
     return live.index;
   };
-  await thread?.library.programOf(to);
+  await worker.host.programOf(to);
   await snapshots
     .withReplayed({ from, to, index: Number.POSITIVE_INFINITY }, async (copy) => {
       await blameNewCode(to, async () => {

@@ -38,10 +38,6 @@ export class WorkerMetrics {
   leaderships = 0;
   /** How often the state machine was started again, after a crash or because the log that it needed was dropped. */
   restarts = 0;
-  /** How often this worker, as leader, has logged checks of its whole engine. */
-  comparisons = 0;
-  /** How often its engine was found to differ from the leader's. */
-  differences = 0;
 
   #role: Role = 'learner';
   #term: Term = 0;

@@ -6,13 +6,13 @@ import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
 import { servicesStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import { isEngine } from '../apply/engine.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
 import type { WorkerDriver } from '../driver.ts';
+import { isEngine } from '../engine.ts';
 import type { WorkerIncarnationOptions } from '../options.ts';
-import type { RunningWorker } from '../running-worker.ts';
+import type { RunningWorker, StateHost } from '../running-worker.ts';
 
-interface Incarnation extends Pick<RunningWorker, 'host' | 'thread' | 'engine'> {
+interface Incarnation extends Pick<RunningWorker, 'host'> {
   readonly identity: WorkerIdentity;
   readonly driver: WorkerDriver | null;
   readonly jobs: BackgroundJobs | null;
@@ -33,26 +33,13 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(options.zone !== undefined && { zone: options.zone }),
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
     ...current?.jobs?.scribeWatch?.status,
-    machine:
-      current?.host.machineName ??
-      (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname))),
-    code: current?.host.code.hash ?? '',
-    startedCode: (isEngine(machine) ? current?.host.code : machine.library?.own)?.hash ?? '',
+    ...describeMachine(machine, current?.host),
     deploy: current?.jobs?.deploys.status ?? null,
-    ...(isEngine(machine) && {
-      engine: {
-        address: machine.address,
-        hasUsers: machine.hasUsers,
-        sentinel: machine.sentinel,
-        refusedCommands: machine.refusedCommands ?? [],
-        ...(current?.engine && { contents: current.engine.contents }),
-      },
-    }),
     ...servicesStatus(current?.jobs?.services.statuses() ?? []),
-    memory: current?.thread?.memory ?? null,
+    memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
-    digests: current?.thread?.isNamed === true ? current.thread.digests : [],
-    sessions: current?.thread?.sessions ?? 0,
+    digests: current?.host.isNamed === true ? current.host.digests : [],
+    sessions: current?.host.sessions ?? 0,
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },
     role: core?.role ?? 'learner',
     term: core?.term ?? 0,
@@ -82,4 +69,15 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     history: metrics.history.status(),
     host: hostStatus(access.security),
   };
+}
+
+/** Between two incarnations there is no host, and only the options tell. */
+function describeMachine(
+  machine: WorkerIncarnationOptions['machine'],
+  host: StateHost | undefined,
+): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'engine'> {
+  const code = host?.code.hash ?? '';
+  if (isEngine(machine)) return { machine: machine.name, code, startedCode: code, engine: machine.status() };
+  const name = host?.machineName ?? machine.name ?? basename(machine.module.pathname);
+  return { machine: name, code, startedCode: machine.library?.own.hash ?? '' };
 }

@@ -13,7 +13,7 @@ import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Access } from '../../../net/security.ts';
 import { idOfSnapshot, type ObjectId } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { StateHost } from '../apply/engine.ts';
+import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
 /** After this time, all scribes are asked again, and any of them will do. */

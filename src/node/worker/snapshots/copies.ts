@@ -7,8 +7,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
-import { isEngine } from '../apply/engine.ts';
-import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
+import type { RunningWorker } from '../running-worker.ts';
 import { DutyCycle } from './duty-cycle.ts';
 import { describe, Shadow } from './shadow.ts';
 
@@ -33,10 +32,9 @@ export class Copies {
 
   /** The work is spread over time until the log has grown by `urgentBytes`. */
   constructor(worker: RunningWorker, urgentBytes: number) {
-    const { driver, options, thread, host } = worker;
-    if (thread === null) throw onlyByEngine(host.machineName);
+    const { driver, options, host } = worker;
     this.worker = worker;
-    this.live = thread;
+    this.live = host.asThread();
     const before = driver.committedBytes;
     this.#duty = new DutyCycle(systemClock, {
       isUrgent: () => driver.committedBytes - before > urgentBytes,
@@ -51,10 +49,9 @@ export class Copies {
   /** Calls `use` with a state machine that has no state yet. */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     const { options, members, signal } = this.worker;
-    const { machine, access, poison } = options;
-    if (isEngine(machine)) throw onlyByEngine(machine.name);
+    const { access, poison } = options;
     const source = { access, scribes: members.scribeAddresses, signal };
-    const copy = await Shadow.start({ ...machine, standIn }, { source, poison, duty: this.#duty });
+    const copy = await Shadow.start({ ...this.live.optionsOfCopy, standIn }, { source, poison, duty: this.#duty });
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);
     try {

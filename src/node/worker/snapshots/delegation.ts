@@ -49,13 +49,14 @@ export class Delegation {
 
   /** The followers that serve and have this worker's state; those with the fewest failures first. */
   async #fitFollowers(): Promise<string[]> {
-    const { peers, followers, thread, options } = this.#worker;
+    const { peers, followers, host, options } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);
     const answers = await peers.workers(followers().filter((address) => !this.#shunned.has(address)));
-    const own = { workerId: options.workerId, digests: thread?.digests ?? [] };
+    const own = { workerId: options.workerId, digests: host.digests };
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
-        if (status.engine?.contents?.difference) return false;
+        const findings = Object.values(status.services ?? {}).flatMap((service) => service.findings ?? []);
+        if (findings.some(({ code, what }) => code === 'different-states' && what !== null)) return false;
         return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;
       } catch {
         return false; // its status is malformed

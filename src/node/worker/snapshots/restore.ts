@@ -4,7 +4,7 @@ import { type Described, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Access } from '../../../net/security.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { namingCommand } from '../../machine/code.ts';
-import type { StateHost } from '../apply/engine.ts';
+import type { StateHost } from '../running-worker.ts';
 
 export interface SnapshotSource {
   readonly access: Access;
@@ -14,7 +14,7 @@ export interface SnapshotSource {
 
 /** Rejects with CODE_MISSING if the snapshot's code cannot run here, STATE_MACHINE_FAILED, or the error of `blocks`. */
 export async function restoreBlocks(
-  host: StateHost,
+  host: Pick<StateHost, 'swap' | 'restore'>,
   { id, code, machine }: Described,
   blocks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
@@ -30,7 +30,7 @@ export async function restoreBlocks(
 export function restoreFrom(
   { access, scribes, signal }: SnapshotSource,
   snapshot: Snapshot,
-  host: StateHost,
+  host: Pick<StateHost, 'swap' | 'restore'>,
   through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
   return restoreBlocks(host, snapshot, through(readSnapshot(access, scribes, snapshot, signal)));

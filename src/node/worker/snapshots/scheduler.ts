@@ -79,11 +79,12 @@ export class SnapshotScheduler {
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
+    const isRebuilt = this.#worker.host.copy === null;
     // Under a heavy load, the first one comes while it is still cheap to rebuild the state, and tells how large that is.
-    const isFirstDue = isBusy && this.#covered === 0 && this.#worker.thread !== null && logBytes >= PART * bound;
+    const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && logBytes >= PART * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
-    const isSmall = this.#worker.thread !== null && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
+    const isSmall = isRebuilt && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
     if (isDue && systemClock.now() >= this.#retry.at)
       await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
   }

@@ -2,15 +2,16 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
+import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { SnapshotsStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
+import type { StateCopy } from '../engine.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
 import { Copies, NoCopy } from './copies.ts';
 import { Delegation } from './delegation.ts';
-import { takeEngineSnapshot } from './engine-snapshot.ts';
 import type { Shadow } from './shadow.ts';
 import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
@@ -138,9 +139,9 @@ export class Snapshots {
     this.#next ??= this.#inTurn(() => {
       this.#next = null;
       return this.#counted((storage) =>
-        worker.engine === null
+        worker.host.copy === null
           ? new SnapshotAttempt(this.#copies(), storage, queries).run()
-          : takeEngineSnapshot(worker, worker.engine, storage),
+          : takeEngineSnapshot(worker, worker.host.copy, storage),
       );
     });
     return this.#next;
@@ -174,4 +175,40 @@ export class Snapshots {
     this.#turn = turn.catch(() => {});
     return turn;
   }
+}
+
+/** Stores a snapshot of an engine, and reads it back. The engine checks that it can load what it gives out. */
+async function takeEngineSnapshot(
+  worker: RunningWorker,
+  makeCopy: () => Promise<StateCopy>,
+  storage: SnapshotStorage,
+): Promise<Snapshot> {
+  const { options, members, signal } = worker;
+  const copy = await copyUnlessAborted(makeCopy, signal);
+  const end = (): void => copy.close();
+  signal.addEventListener('abort', end);
+  try {
+    const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
+    const covering = proven.find(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= copy.base.id.index);
+    if (covering !== undefined) return covering.snapshot;
+    const snapshot = await storage.store({ ...copy.base, machine: worker.host.machineName, code: null }, copy.blocks());
+    for await (const _ of readSnapshot(options.access, members.scribeAddresses, snapshot, signal)) {
+      // Reading checks each block against the checksum that it had here.
+    }
+    return snapshot;
+  } finally {
+    signal.removeEventListener('abort', end);
+    end();
+  }
+}
+
+/** A leader's copy waits for a commit, which may never come. */
+function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSignal): Promise<StateCopy> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    makeCopy()
+      .then((copy) => (signal.aborted ? copy.close() : resolve(copy)), reject)
+      .finally(() => signal.removeEventListener('abort', abort));
+  });
 }

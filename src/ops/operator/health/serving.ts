@@ -59,11 +59,5 @@ export function checkServing(facts: Facts): readonly Found[] {
   const difference = findDifference(workers);
   if (difference !== null)
     found.push({ code: 'different-states', where: CLUSTER, what: describeDifference(difference) });
-  for (const { workerId, engine } of workers) {
-    const own = engine?.contents?.difference;
-    if (!own) continue;
-    const what = `after entry ${own.index}, the engine of ${workerId} differs from the leader's in ${own.what}`;
-    found.push({ code: 'different-states', where: CLUSTER, what });
-  }
   return [...found, ...checkStandby(facts)];
 }

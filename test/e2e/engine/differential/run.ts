@@ -16,7 +16,7 @@ import { Users } from '../../../../src/apps/redis/process/users.ts';
 import { KIND, ReplicationJoiner } from '../../../../src/apps/redis/replication/entries.ts';
 import { EMPTY_STATE, Feed } from '../../../../src/apps/redis/replication/feed.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import type { EngineLog } from '../../../../src/node/worker/apply/engine.ts';
+import type { EngineLog } from '../../../../src/node/worker/engine.ts';
 import { Random } from '../../../../src/tools/stress/random.ts';
 import { RedisClient } from '../../../harness/redis-client.ts';
 import { Commands, LIBRARY, SHORT_MILLIS, TEMPLATES } from './commands.ts';
@@ -179,11 +179,7 @@ async function lead(
   cleanups: (() => unknown)[],
 ) {
   const feed = await Feed.load(control, [EMPTY_STATE]);
-  const log: EngineLog = {
-    start: null,
-    leadingTerm: () => 1,
-    otherLeader: () => null,
-    hearsLeader: () => true,
+  const log: Pick<EngineLog, 'append' | 'catchUp'> = {
     catchUp: async () => {},
     append: (_term, entry) => {
       setImmediate(() => {

@@ -6,7 +6,7 @@ import { EffectScan, joined } from './effect-scan.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 import type { Guard } from './table.ts';
 
-export class Mender {
+export class Repair {
   /** Its scripts write, so they wait while writes are paused. The command that ends the pause must not be queued behind them. */
   readonly #control: Control;
   readonly #keys: SuspectKeys;
@@ -25,7 +25,7 @@ export class Mender {
 
   /** Opens the connection, and keeps it open: a server that is full of clients would give it no new one. */
   keepAlive(): void {
-    this.#control.call('PING').catch(() => {}); // a failure that lasts shows in `mend`
+    this.#control.call('PING').catch(() => {}); // a failure that lasts shows in `run`
   }
 
   close(): void {
@@ -44,25 +44,25 @@ export class Mender {
       this.#keys.see(effect);
       this.#consumers?.see(effect);
     }
-    this.#keys.mended();
+    this.#keys.repaired();
   }
 
-  /** Whether there may be something to mend. */
+  /** Whether there may be something to repair. */
   get isDue(): boolean {
     return !this.#keys.isEmpty || this.#consumers?.isEmpty === false;
   }
 
-  /** The keys, as Latin-1 and of any database, that may differ on other servers until `mend` is called. */
-  get unmendedKeys(): ReadonlySet<string> {
+  /** The keys, as Latin-1 and of any database, that may differ on other servers until `run` is called. */
+  get unrepairedKeys(): ReadonlySet<string> {
     return new Set([...this.#keys.differing, ...(this.#consumers?.streams ?? [])]);
   }
 
-  /** Resolves when the server has had the effects that mend all that was seen. */
-  async mend(): Promise<void> {
+  /** Resolves when the server has had the effects that repair all that was seen. */
+  async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
     // Any client can cause a guess, so a server that refuses to look must not be given up for it.
     const ask = (bytes: Buffer): Promise<unknown> =>
       call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
-    await Promise.all([...this.#keys.take().map(call), this.#consumers?.mend(ask)]);
+    await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);
   }
 }

@@ -3,9 +3,9 @@
  * the end of a connection, even the element that it has just popped for it. So a connection is ended only when the server has
  * nothing more for it, and writes are paused meanwhile if one of them could change that.
  */
-import { systemClock } from '../../../base/clock.ts';
-import { command } from '../../resp/encode-command.ts';
-import type { Control } from '../process/control.ts';
+import { systemClock } from '../../service.ts';
+import { command } from '../resp/encode-command.ts';
+import type { Control } from './process/control.ts';
 
 /** The time only matters if the worker stalls: a pause is ended after a few round trips. */
 const PAUSE = command('CLIENT', 'PAUSE', '10000', 'WRITE');

@@ -1,7 +1,10 @@
 /** Walks all keys of the leader's server in short steps. Each step gives a check, which the servers that are fed verify. */
+
+import { idleClock, MAX_ENTRY_BYTES, systemClock } from '../../../service.ts';
 import { command } from '../../resp/encode-command.ts';
+import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';
-import type { Check } from '../replication/entries.ts';
+import { type Check, checkEntry } from '../replication/entries.ts';
 import { DIGEST_SCRIPT } from './digest-script.ts';
 
 /** A check holds for so long. Keys and fields that expire sooner are not compared. */
@@ -112,4 +115,72 @@ export async function takeStep(control: Control, from: Uint8Array): Promise<Step
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
   const [offset, horizon, body, next, millis] = reply as [number, number, string, string, number];
   return { offset, check: { horizon, body: Buffer.from(body, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
+}
+
+/** Steps take at most this part of a server's time, and their checks at most so much of the log. */
+const TIME_SHARE = 1 / 50;
+const BYTES_PER_MILLI = 64;
+
+/**
+ * Anti-entropy: puts checks of all the leader's keys into the log, slowly enough that clients do not notice.
+ * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects if the server refuses or is
+ * gone. `unrepaired` gives the keys that are left out, because the effects that make them exact are still to come.
+ */
+export function logChecks(
+  control: Control,
+  barrier: CommitBarrier,
+  unrepaired: () => ReadonlySet<string>,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const stepFrom = (from: Uint8Array): void => {
+      let goOn = (): void => {};
+      barrier.mark({
+        make: async () => {
+          const step = await takeStep(control, from).catch(reject);
+          if (step === undefined) return null;
+          const { offset, check, next, millis } = step;
+          const pauseMillis = Math.max(millis / TIME_SHARE, check.body.length / BYTES_PER_MILLI);
+          goOn = () => idleClock.setTimer(pauseMillis, next.length > 0 ? () => stepFrom(next) : resolve);
+          const entry = (): Uint8Array | null => {
+            const bytes = checkEntry(without(check, unrepaired()));
+            return bytes.length <= MAX_ENTRY_BYTES ? bytes : null; // too many long names
+          };
+          return { offset, entry };
+        },
+        reached: () => goOn(),
+      });
+    };
+    stepFrom(new Uint8Array(0));
+  });
+}
+
+const VERIFY_SCRIPT = `${DIGEST_SCRIPT}
+horizon = tonumber(ARGV[1])
+local check = cjson.decode(ARGV[2])
+
+local function difference()
+  call('SELECT', check.database)
+  for i, probe in ipairs(check.probes) do
+    if digestOf(probe) ~= check.digests[i] then
+      return 'the key ' .. cjson.encode(probe[1]:sub(1, 200)) .. ' in database ' .. check.database
+    end
+  end
+  local sizes = sizesIn(call('INFO', 'keyspace'))
+  return sizes ~= check.sizes and 'the numbers of keys by database (' .. sizes .. ' instead of ' .. check.sizes .. ')'
+end
+
+local found = difference()
+return found and now() < horizon and asText(found)
+`;
+
+/** A worker that replays the log need not stop for such a check. */
+export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMillis() >= horizon;
+
+/**
+ * Compares a follower's Redis server with the digests that the leader has logged.
+ * The server must have executed the effects before the check, and no others. Resolves with what differs; with null if nothing
+ * does, or if it is too late to tell. Rejects if the server refuses or is gone.
+ */
+export async function verify(control: Control, { horizon, body }: Check): Promise<string | null> {
+  return (await control.retry(command('EVAL_RO', VERIFY_SCRIPT, '0', `${horizon}`, body))) as string | null;
 }

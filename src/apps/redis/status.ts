@@ -1,0 +1,58 @@
+/** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
+import { counter, type ServiceFinding, type ServiceMetric, type WorkerStatus } from '../../service.ts';
+
+export const ENGINE_NAME = 'Redis';
+
+export interface RedisStatus {
+  /** `host:port` at which other workers reach the port for Redis clients. */
+  readonly address: string;
+  /** Whether that port asks for passwords. */
+  readonly hasUsers: boolean;
+  /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
+  readonly sentinel: { readonly address: string; readonly name: string } | null;
+  /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
+  readonly refusedCommands?: readonly string[];
+  /** Absent while the server is being replaced. */
+  readonly contents?: Contents;
+}
+
+export interface Contents {
+  /** A count of writes, which tells only whether there were any. */
+  readonly changes: number;
+  /** Null unless the server was found to differ from the leader's: in what, and up to which log entry. It then neither serves nor is copied. */
+  readonly difference: { readonly index: number; readonly what: string } | null;
+}
+
+/** Its type is not checked. */
+export const redisIn = (status: WorkerStatus | null | undefined): RedisStatus | undefined =>
+  status?.engine as RedisStatus | undefined;
+
+export const differenceFinding = (workerId: string, { difference }: Contents): ServiceFinding => ({
+  code: 'different-states',
+  severity: 'bad',
+  scope: 'cluster',
+  what:
+    difference &&
+    `after entry ${difference.index}, the engine of ${workerId} differs from the leader's in ${difference.what}`,
+  costs: 'clients get different answers from different workers',
+  remedy: 'see docs/operating/state-divergence.md',
+});
+
+/** Of all servers that this worker has had: a difference ends its server. */
+export interface ComparisonCounts {
+  comparisons: number;
+  differences: number;
+}
+
+export const comparisonMetrics = (counts: ComparisonCounts): readonly ServiceMetric[] => [
+  counter(
+    'scriptorium_worker_engine_comparisons_total',
+    'How often it had all keys of its engine compared, as leader.',
+    counts.comparisons,
+  ),
+  counter(
+    'scriptorium_worker_engine_differences_total',
+    "How often its engine differed from the leader's.",
+    counts.differences,
+  ),
+];

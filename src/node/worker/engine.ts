@@ -1,0 +1,106 @@
+/** The contract of an engine: a server beside the worker that holds the state in place of a state machine. */
+import type { Index, SnapshotBase, Term } from '../../core/types.ts';
+import type { ServiceFactory } from './service.ts';
+
+/**
+ * Replicates a server that is not deterministic. The leader's server executes its clients' commands first, appends their effects
+ * to the log, and answers once they are committed. All other servers apply the effects. So an engine has its own port, and its
+ * worker refuses commands and queries with BAD_OPTION. Give it to a worker as the option `machine`. See docs/guides/engines.md.
+ * @example await startWorker('data/cluster.json', { port: 7120, machine: engine });
+ */
+export interface Engine {
+  /** Name of the engine in the log and in `status`. A worker does not go on with a log that names another. */
+  readonly name: string;
+  /** Run on the worker besides those of its option `services`, and are made anew for each server. */
+  readonly services?: Readonly<Record<string, ServiceFactory>>;
+  /** The field `engine` of the worker's status, as plain JSON: for example where its port is. It must not throw. */
+  status(): object;
+  /** Starts a server with an empty state. Called again after the last one has stopped. If it rejects, the worker gives up. */
+  start(worker: EngineContext): Promise<EngineServer>;
+}
+
+/** What a server tells its worker. The functions need no `this`. */
+export interface EngineContext {
+  /**
+   * The state is lost, or has effects that will never be committed. The worker stops this server and builds another from the
+   * log. It gives up instead if `cause` is a ScriptoriumError with CODE_MISSING or SNAPSHOT_REFUSED.
+   */
+  died(cause: unknown): void;
+  /**
+   * Blames a death on the entry `index`, or with null on a snapshot. After three without progress, the worker stops before
+   * that entry until an operator has it skipped; for a snapshot, it gives up.
+   */
+  blame(index: Index | null): void;
+  /** The server has come past the entry `index`, although the call of `apply` is not over. That counts as progress. */
+  passed(index: Index): void;
+}
+
+/** One server of an engine. A rejection of `restore` or `apply` counts as its death. */
+export interface EngineServer {
+  /** Any text. Its hash is the `code` in the worker's status, by which workers notice that their servers differ. */
+  readonly version: string;
+  /** Why the server could not take a client now; null if it could. The worker is not ready meanwhile. */
+  readonly whyNotReady: string | null;
+  /** Loads what `StateCopy.blocks` has given. If it is called, then before all else. */
+  restore(blocks: AsyncIterable<Uint8Array>): Promise<void>;
+  /** Called once, after `restore` and before `apply`. */
+  begin(log: EngineLog): void;
+  /**
+   * Gets all committed batches in order, also those that this server has appended. The next call may come before this one has
+   * ended; they must end in order. The bytes stay valid.
+   */
+  apply(batches: readonly EngineBatch[]): Promise<void>;
+  /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */
+  changed(): void;
+  /**
+   * Copies the state with all that is applied, and nothing that is not committed. The scribes drop their log for it, and the worker
+   * cannot prove it, so check that it can be loaded. Reject with SNAPSHOT_REFUSED if the server cannot be copied now.
+   */
+  copy(): Promise<StateCopy>;
+  /** The last call, also after a death. It must not reject. */
+  stop(): Promise<void>;
+}
+
+/** Committed log entries of one term. */
+export interface EngineBatch {
+  readonly firstIndex: Index;
+  readonly term: Term;
+  /** What an engine has appended, to be read once. None in a batch of the cluster's own, with which each term begins. */
+  readonly entries: Iterable<Uint8Array>;
+  /** True if an operator has ordered that it must not take effect, since servers die over it. */
+  readonly isSkipped: boolean;
+  /** What a copy of the state after this batch stands for. `base.id.index` is its last entry. */
+  readonly base: SnapshotBase;
+}
+
+/** The state after the log entry `base.id`. The worker closes it, perhaps twice. */
+export interface StateCopy {
+  readonly base: SnapshotBase;
+  /** Yields the state once, in blocks of at most SNAPSHOT_BLOCK_BYTES (256 KiB). */
+  blocks(): AsyncIterable<Uint8Array>;
+  close(): void;
+}
+
+/** The log of a worker, as its engine uses it. */
+export interface EngineLog {
+  /** The snapshot from which the server was restored; null if it applies the log from its first entry on. */
+  readonly start: SnapshotBase | null;
+  /** Whether the log, as far as it is applied, names this engine. Until then, nothing can be appended. */
+  isNamed(): boolean;
+  /** The term in which this worker leads; null if it does not lead, or cannot serve. */
+  leadingTerm(): Term | null;
+  /** The other worker that is known to lead; null if there is none. */
+  otherLeader(): { readonly address: string; readonly term: Term } | null;
+  /** False if no leader has been heard for several election timeouts. `otherLeader` may still name the last one. */
+  hearsLeader(): boolean;
+  /**
+   * Appends an entry at once and in `term`, or never: returns false if this worker does not lead in it, or has no room now.
+   * Entries of one term are committed in order and without a gap, and then come to `apply`. Throws TOO_LARGE
+   * for more than MAX_ENTRY_BYTES.
+   */
+  append(term: Term, entry: Uint8Array): boolean;
+  /** Resolves when all entries are applied that were committed before the call, by whichever leader. Rejects without a leader or quorum. */
+  catchUp(): Promise<void>;
+}
+
+export const isEngine = (machine: object): machine is Engine => 'start' in machine;

@@ -1,0 +1,264 @@
+/** The two kinds of `StateHost`. The rest of a worker need not know which one it has. */
+
+import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
+import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
+import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
+import { encodeResults } from '../../wire/results.ts';
+import { hashOf, namingCommand, type Program, plainName } from '../machine/code.ts';
+import type { CrashHistory } from '../machine/crash-history.ts';
+import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
+import { CodeLibrary } from '../machine/programs/library.ts';
+import { RunningCode } from '../machine/running-code.ts';
+import type { MachineBatch } from '../machine/tasks.ts';
+import type { ThrownError } from '../machine/thrown-errors.ts';
+import { BARRIER } from './apply/applier.ts';
+import { baseAfter } from './apply/snapshot-base.ts';
+import type { WorkerDriver } from './driver.ts';
+import {
+  type Engine,
+  type EngineBatch,
+  type EngineLog,
+  type EngineServer,
+  isEngine,
+  type StateCopy,
+} from './engine.ts';
+import { MemoryWatch } from './health/memory-watch.ts';
+import { StateComparison } from './health/state-comparison.ts';
+import type { WorkerIncarnationOptions } from './options.ts';
+import type { RunningWorker, StateHost } from './running-worker.ts';
+
+/** How long a worker may take to apply what was committed, before it counts as behind. */
+const CATCH_UP_MILLIS = 5000;
+const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
+
+/** Resolves with a host whose state is empty. `fetch` gets code from the scribes. */
+export function startHost(
+  { machine, crashes, log }: WorkerIncarnationOptions,
+  fetch: CodeLibrary['fetch'],
+): Promise<StateHost> {
+  return isEngine(machine)
+    ? EngineHost.open(machine, crashes)
+    : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
+}
+
+/** The state machine that serves, with the watches over its memory and over the states of the other workers. */
+class ThreadHost extends MachineHost implements StateHost {
+  readonly whyNotReady = null;
+  readonly commandRefusal = null;
+  readonly keepsBatches = false;
+  readonly copy = null;
+
+  static async open(
+    options: MachineHostOptions,
+    crashes: CrashHistory,
+    fetch: CodeLibrary['fetch'],
+  ): Promise<ThreadHost> {
+    const library = options.library ?? (await CodeLibrary.open(options));
+    library.fetch = fetch;
+    return await new ThreadHost(options, library, crashes).loaded();
+  }
+
+  get naming(): Swap {
+    return namingCommand(this.machineName, this.code);
+  }
+
+  asThread(): MachineHost {
+    return this;
+  }
+
+  programOf(code: MachineCode): Promise<Program> {
+    return this.library.programOf(code);
+  }
+
+  begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
+    const { options, driver, peers, followers, signal } = worker;
+    const { log, workerId } = options;
+    this.observer = services;
+    const transferLeadership = driver.transferLeadership.bind(driver);
+    const memory = new MemoryWatch({ peers, log, host: this, followers, transferLeadership });
+    const comparison = new StateComparison({
+      peers,
+      log,
+      workerId,
+      followers,
+      digests: () => this.digests,
+      applied: () => driver.applied,
+      checkpoint: () => driver.live.whilePaused(() => this.checkpoint()),
+    });
+    signal.addEventListener('abort', () => {
+      memory.stop();
+      comparison.stop();
+    });
+  }
+
+  changed(): void {}
+}
+
+/** Spares the server of an engine the formats of the log, and sees that the log is for this engine. */
+class EngineHost implements StateHost {
+  readonly machineName: string;
+  readonly code: MachineCode;
+  readonly loggedCode = null;
+  readonly requiredServices = [];
+  readonly memory = null;
+  readonly digests = [];
+  readonly sessions = 0;
+  readonly canSnapshot = true;
+  readonly keepsBatches = true;
+  readonly #server: EngineServer;
+  readonly #crashes: CrashHistory;
+  /** Aborted with the cause of the server's death. */
+  readonly #death: AbortSignal;
+  readonly #running: RunningCode;
+  #base: SnapshotBase | null = null;
+  #services: MachineHost['observer'] = null;
+
+  private constructor(name: string, server: EngineServer, crashes: CrashHistory, death: AbortSignal) {
+    this.machineName = plainName(name);
+    this.code = { file: this.machineName, hash: hashOf(server.version) };
+    this.#running = new RunningCode(this.code);
+    this.#server = server;
+    this.#crashes = crashes;
+    this.#death = death;
+  }
+
+  static async open(engine: Engine, crashes: CrashHistory): Promise<EngineHost> {
+    const death = new AbortController();
+    const server = await engine.start({
+      died: (cause) => death.abort(cause),
+      blame: (index) => crashes.ofLog(index),
+      passed: (index) => crashes.applied(index),
+    });
+    return new EngineHost(engine.name, server, crashes, death.signal);
+  }
+
+  get isNamed(): boolean {
+    return this.#running.isNamed;
+  }
+
+  get naming(): Swap {
+    return namingCommand(this.machineName);
+  }
+
+  get whyNotReady(): string | null {
+    return this.#server.whyNotReady;
+  }
+
+  get commandRefusal(): ScriptoriumError {
+    const name = this.machineName;
+    return new ScriptoriumError(
+      'BAD_OPTION',
+      `this worker runs ${name} and no state machine; connect a client of ${name}`,
+    );
+  }
+
+  asThread(): never {
+    throw this.commandRefusal;
+  }
+
+  async programOf(): Promise<null> {
+    return null;
+  }
+
+  onCrash(listener: (error: ScriptoriumError) => void): void {
+    const tell = (): void => listener(this.#death.reason);
+    if (this.#death.aborted) queueMicrotask(tell);
+    else this.#death.addEventListener('abort', tell);
+  }
+
+  begin({ driver }: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {
+    this.#base = start;
+    this.#services = services;
+    this.#server.begin(engineLog(driver, this, start));
+  }
+
+  changed(): void {
+    this.#server.changed();
+  }
+
+  /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
+  async swap(command: Swap, index: Index): Promise<void> {
+    if (this.#running.obeys(command, index)) throw this.#foreign(index);
+  }
+
+  async apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
+    const given = batches.map((batch) => this.#decode(batch));
+    await this.#server.apply(given);
+    this.#crashes.applied((given.at(-1) as EngineBatch).base.id.index);
+    this.#services?.applied(null);
+    return batches.map(({ wantsResults }) => (wantsResults ? NO_RESULT : null));
+  }
+
+  async read(queries: readonly Uint8Array[]): Promise<readonly ScriptoriumError[]> {
+    return queries.map(() => this.commandRefusal);
+  }
+
+  restore(_index: Index, blocks: AsyncIterable<Uint8Array>): Promise<void> {
+    return this.#server.restore(blocks);
+  }
+
+  readonly copy = (): Promise<StateCopy> => this.#server.copy();
+
+  stop(): Promise<void> {
+    return this.#server.stop();
+  }
+
+  #decode(batch: MachineBatch): EngineBatch {
+    const { firstIndex, term, section, skipped } = batch;
+    if (section !== null && !this.isNamed) throw this.#foreign(firstIndex);
+    this.#base = baseAfter(batch, this.#base);
+    const entries = section === null ? [] : iterateEntries(section);
+    return { firstIndex, term, entries, isSkipped: skipped !== undefined, base: this.#base };
+  }
+
+  #foreign(index: Index): ScriptoriumError {
+    const message = `entry ${index} is not for the ${this.machineName} engine; start this worker like the others`;
+    return new ScriptoriumError('CODE_MISSING', message);
+  }
+}
+
+/** An engine sees in `apply` what became of its entries. */
+const settle = (): void => {};
+
+function engineLog(driver: WorkerDriver, host: StateHost, start: SnapshotBase | null): EngineLog {
+  const { core } = driver;
+  return {
+    start,
+    isNamed: () => host.isNamed,
+    leadingTerm: () => (core.role === 'leader' && core.missingEntry === null ? core.term : null),
+    otherLeader: () => {
+      const leader = driver.otherLeader;
+      return leader === null ? null : { address: leader.identity.address, term: leader.term };
+    },
+    hearsLeader: () => driver.clusterView.leader !== null,
+    append: (term, entry) => {
+      if (entry.length > MAX_ENTRY_BYTES)
+        throw new ScriptoriumError('TOO_LARGE', `an entry has ${entry.length} bytes; split it at ${MAX_ENTRY_BYTES}`);
+      return driver.appendIn(term, {
+        count: 1,
+        bytes: ENTRY_HEADER_BYTES + entry.length,
+        evenIfFull: true,
+        timeoutMillis: 0,
+        write: (writer) => writer.append(entry),
+        settle,
+      });
+    },
+    catchUp: () =>
+      new Promise((resolve, reject) => driver.read(BARRIER, CATCH_UP_MILLIS, { resolve: () => resolve(), reject })),
+  };
+}
+
+/** Logs where the state machine throws: each place once a minute, also while a long log is applied again. */
+function logThrown(log: Logger): (error: ThrownError) => void {
+  const limit = new RateLimitedLog(systemClock);
+  return ({ index, name, code, message, place }) => {
+    if (!limit.shouldReport(`${place} ${name}`)) return;
+    const fields = { error: `${name}: ${message}`, place, ...(code !== undefined && { code }) };
+    if (index === null) log.warn(fields, '`read` threw');
+    else log.warn({ index, ...fields }, '`apply` threw; what it had changed before stays');
+  };
+}
