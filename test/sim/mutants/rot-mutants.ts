@@ -1,6 +1,10 @@
 /** Bugs that take a disk that rots to show (R29). */
 
+import { Clients } from '../clients.ts';
 import { seedsOf } from '../run.ts';
+import { calm, pass, playScene } from '../scene.ts';
+import type { ScribeSite } from '../scribe-host.ts';
+import type { World } from '../world.ts';
 import type { Mutant } from './mutant.ts';
 
 export const ROT_MUTANTS: readonly Mutant[] = [
@@ -102,7 +106,8 @@ export const ROT_MUTANTS: readonly Mutant[] = [
     patches: [
       { file: 'core/worker/election.js', find: 'if (cameFurther)\n            this.#unreadable.clear();', replace: '' },
     ],
-    run: seedsOf('rot'),
+    run: (seed, cores) =>
+      playScene(seed, cores, calm({ workers: 1, clients: 2 }, { maxAppendBytes: 1 }), loseSecondDonor),
   },
   {
     name: 'what nobody could give is asked for no more',
@@ -119,3 +124,25 @@ export const ROT_MUTANTS: readonly Mutant[] = [
     run: seedsOf('halt'),
   },
 ];
+
+/** One scribe cannot read an entry for a candidate. Another comes, gives that entry, and is lost before the end of the log. */
+function loseSecondDonor(world: World): void {
+  const [damaged, behind, second] = world.scribes as [ScribeSite, ScribeSite, ScribeSite];
+  const worker = world.workers[0]!;
+  for (const site of [damaged, second]) world.startScribe(site);
+  world.startWorker(worker);
+  const clients = new Clients(world);
+  pass(world, 60_000, () => world.rules.ghost.nodes.length > 40);
+  clients.stop();
+  world.stopWorker(worker, false);
+  second.process?.crash(false);
+  const rotten = damaged.disk.image.nodes[5]!;
+  damaged.disk.rot(rotten);
+  world.startScribe(behind);
+  world.startWorker(worker);
+  pass(world, 3000, () => world.reached.has('read unknown'));
+  world.startScribe(second);
+  pass(world, 3000, () => worker.process!.core.tail.index > rotten.lastIndex);
+  second.process?.crash(false);
+  pass(world, 3000);
+}
