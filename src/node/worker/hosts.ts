@@ -112,28 +112,28 @@ class EngineHost implements StateHost {
   readonly #server: EngineServer;
   readonly #crashes: CrashHistory;
   /** Aborted with the cause of the server's death. */
-  readonly #death: AbortSignal;
+  readonly #crash: AbortSignal;
   readonly #running: RunningCode;
   #base: SnapshotBase | null = null;
   #services: MachineHost['observer'] = null;
 
-  private constructor(name: string, server: EngineServer, crashes: CrashHistory, death: AbortSignal) {
+  private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
     this.machineName = plainName(name);
     this.code = { file: this.machineName, hash: hashOf(server.version) };
     this.#running = new RunningCode(this.code);
     this.#server = server;
     this.#crashes = crashes;
-    this.#death = death;
+    this.#crash = crash;
   }
 
   static async open(engine: Engine, crashes: CrashHistory): Promise<EngineHost> {
-    const death = new AbortController();
+    const crash = new AbortController();
     const server = await engine.start({
-      died: (cause) => death.abort(cause),
+      died: (cause) => crash.abort(cause),
       blame: (index) => crashes.ofLog(index),
       passed: (index) => crashes.applied(index),
     });
-    return new EngineHost(engine.name, server, crashes, death.signal);
+    return new EngineHost(engine.name, server, crashes, crash.signal);
   }
 
   get isNamed(): boolean {
@@ -165,9 +165,9 @@ class EngineHost implements StateHost {
   }
 
   onCrash(listener: (error: ScriptoriumError) => void): void {
-    const tell = (): void => listener(this.#death.reason);
-    if (this.#death.aborted) queueMicrotask(tell);
-    else this.#death.addEventListener('abort', tell);
+    const tell = (): void => listener(this.#crash.reason);
+    if (this.#crash.aborted) queueMicrotask(tell);
+    else this.#crash.addEventListener('abort', tell);
   }
 
   begin({ driver }: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {

@@ -80,7 +80,7 @@ export class Services {
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
     const { isFiller = false, evenIfFull } = proposal;
-    const refusal = (isFiller ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyNoRoom(isFiller));
+    const refusal = (isFiller ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyFull(isFiller));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
     else if (evenIfFull || isFiller) driver.propose(proposal);
     else this.#admission.propose(proposal);
@@ -118,7 +118,7 @@ export class Services {
     await Promise.all(stopping);
   }
 
-  #whyNoRoom(isFiller: boolean): ScriptoriumError | null {
+  #whyFull(isFiller: boolean): ScriptoriumError | null {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isFiller ? fillerRefusal(this.#snapshots.status) : null;

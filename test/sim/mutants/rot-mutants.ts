@@ -136,13 +136,13 @@ function loseSecondDonor(world: World): void {
   clients.stop();
   world.stopWorker(worker, false);
   second.process?.crash(false);
-  const rotten = damaged.disk.image.nodes[5]!;
-  damaged.disk.rot(rotten);
+  const corrupt = damaged.disk.image.nodes[5]!;
+  damaged.disk.rot(corrupt);
   world.startScribe(behind);
   world.startWorker(worker);
   pass(world, 3000, () => world.reached.has('read unknown'));
   world.startScribe(second);
-  pass(world, 3000, () => worker.process!.core.tail.index > rotten.lastIndex);
+  pass(world, 3000, () => worker.process!.core.tail.index > corrupt.lastIndex);
   second.process?.crash(false);
   pass(world, 3000);
 }
