@@ -102,8 +102,9 @@ export class Journal {
   }
 
   /**
-   * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns
-   * the ticket of the last batch. Throws like `append`. After OVERLOADED or NO_SPACE, no batch was appended.
+   * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns the
+   * ticket of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. After
+   * OVERLOADED or NO_SPACE, no batch was appended.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
     return this.#written(calling(() => this.#native.finishAndAppend(batches, length)));
@@ -170,7 +171,7 @@ export class Journal {
 
   /**
    * Replaces a damaged batch by another scribe's copy, which can be read once the returned ticket is durable. Throws
-   * BAD_OPTION if the copy is not of a damaged batch. Other errors are those of `append`.
+   * BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Uint8Array): number {
     return this.#written(calling(() => this.#native.repair(batch)));

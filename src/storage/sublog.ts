@@ -154,7 +154,8 @@ export class Sublog {
    * Appends several entries, all or none, and resolves with the index of the first one. They must fit in 4 MiB,
    * together with a header of 56 bytes and 4 bytes for each.
    * @example const first = await log.appendBatch([Buffer.from('created'), Buffer.from('paid')], { at: 1 });
-   * @throws BAD_OPTION for an empty array, and like `append`.
+   * @throws BAD_OPTION for an empty array; INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED,
+   * DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   async appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     if (!Array.isArray(entries) || entries.length === 0)
@@ -170,10 +171,11 @@ export class Sublog {
   }
 
   /**
-   * Like `appendBatch`, for entries in one buffer: each as a u32 length (little-endian) and its bytes. This is the
-   * fastest way for small entries.
+   * Appends all entries in one buffer or none, and resolves with the first index. The buffer has each as a u32 length
+   * (little-endian) and its bytes. This is the fastest way for small entries.
    * @example const first = await log.appendEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's, and like `appendBatch`.
+   * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's; INDEX_TAKEN, TOO_LARGE,
+   * OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   async appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
     checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);

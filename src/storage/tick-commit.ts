@@ -1,5 +1,5 @@
 /**
- * Collects the appends to all logs of a directory and passes them to the journal together, so that they share disk
+ * Group commit: collects the appends to all logs of a directory and passes them to the journal together, so that they share disk
  * writes. This happens at the end of each event loop tick, or earlier when 32 KiB are collected.
  */
 
@@ -181,7 +181,7 @@ export class TickCommit {
     return this.#added(appender, entries.length, bytes);
   }
 
-  /** Like `appendBatch`, for `count` entries that are encoded already. */
+  /** Appends `count` encoded entries to one batch. Resolves with the index of the last. */
   appendSection(appender: Appender, section: Uint8Array, count: number): Promise<number> {
     if (!this.#admits(section.length)) return Promise.reject(this.#whyNot());
     this.#prepare(appender, section.length);

@@ -143,7 +143,7 @@ export function finishFrame(writer: ByteWriter): Uint8Array {
   return writer.written();
 }
 
-/** Like `finishFrame` after `writer.raw(rest)`, without a copy: the head is written over the memory in front of `rest`. */
+/** Finishes a frame that ends with `rest`, without a copy: the head is written over the memory in front of `rest`. */
 export function finishFrameBefore(writer: ByteWriter, rest: Uint8Array): Uint8Array {
   const frame = Buffer.from(rest.buffer, rest.byteOffset - writer.length, writer.length + rest.length);
   writer.patchU32(HEAD_BYTES_OFFSET, frame.length);

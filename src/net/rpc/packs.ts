@@ -193,7 +193,8 @@ const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && erro
 
 /**
  * Resolves with up to MAX_PIECE_BLOCKS blocks; with fewer at the end of the pack. If every copy is damaged, they are put
- * together from the good blocks of each. Rejects like `ObjectReader.open`.
+ * together from the good blocks of each. Rejects with RANGE_GONE if no scribe has it, CORRUPT if no copy is good, or a
+ * scribe's error.
  */
 async function readPiece(sources: PackSources, name: PackName, block: number, blocks: number): Promise<Piece> {
   let isDamaged = false;
@@ -223,7 +224,10 @@ async function readFrom(holder: PackHolder, name: PackName, block: number, block
   return piece;
 }
 
-/** Yields a whole pack in order. The next piece is read while one is used. Throws like `readPiece`. */
+/**
+ * Yields a whole pack in order. The next piece is read while one is used. Throws RANGE_GONE if no scribe has it, CORRUPT
+ * if no copy is good, or a scribe's error.
+ */
 export async function* readPack(sources: PackSources, name: PackName): AsyncGenerator<Piece, void> {
   const blocks = MAX_PIECE_BLOCKS / 2;
   let next: Promise<Piece> | null = readPiece(sources, name, 0, blocks);
@@ -236,7 +240,7 @@ export async function* readPack(sources: PackSources, name: PackName): AsyncGene
   }
 }
 
-/** Like `readPack`, but yields `lostBlock` for each block that is damaged in every copy, and then calls `lost`. */
+/** Yields a whole pack in order, with `lostBlock` for each block that is damaged in every copy, and then calls `lost`. */
 export async function* salvagePack(
   sources: PackSources,
   name: PackName,

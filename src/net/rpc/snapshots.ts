@@ -13,7 +13,10 @@ import { ask, askQuorum, failure, withPeers } from './peers.ts';
 /** A manifest without what the blocks tell. */
 export type Described = Omit<Snapshot, keyof Totals>;
 
-/** Resolves when a quorum has the snapshot. `check` may throw after the last block. Rejects like `writeObject`. */
+/**
+ * Resolves when a quorum has the snapshot. `check` may throw after the last block. Rejects with TOO_LARGE or the scribes'
+ * errors, such as NO_SPACE or UNREACHABLE.
+ */
 export async function storeSnapshot(
   access: Access,
   scribes: readonly string[],
@@ -58,7 +61,10 @@ export function markProven(
   });
 }
 
-/** Has the scribes drop the log before a proven snapshot now, also what readers hold. Rejects like `markProven`. */
+/**
+ * Has the scribes drop the log before a proven snapshot now, also what readers hold. Rejects with the scribes' errors, and
+ * the outcome is then unknown.
+ */
 export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
   const { scribes, quorum } = storageOf(snapshot.configuration.configuration);
   return markProven(access, scribes, quorum, snapshot, { bytes: 0, millis: 0 });
@@ -80,7 +86,10 @@ export interface ListedSnapshot {
   readonly isWhole: boolean;
 }
 
-/** The proven snapshots of the scribes that answer, newest first. Rejects like `checkAbsence` if they have none. */
+/**
+ * The proven snapshots of the scribes that answer, newest first. If they have none and are fewer than half, rejects with
+ * the errors of the others.
+ */
 export async function listSnapshots(
   access: Access,
   scribes: readonly string[],
@@ -101,7 +110,10 @@ export async function listSnapshots(
   );
 }
 
-/** Yields the checked blocks of a snapshot, proven or not. Throws like `readObject`. */
+/**
+ * Yields the checked blocks of a snapshot, proven or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy is
+ * good, or a scribe's error.
+ */
 export const readSnapshot = (
   access: Access,
   scribes: readonly string[],

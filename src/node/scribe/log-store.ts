@@ -23,9 +23,15 @@ export interface IndexRange {
 }
 
 export interface LogStore extends FreeSpace {
-  /** Write one record and return its number. Records become durable in order. Throws as `Journal.append` does. */
+  /**
+   * Write one record and return its number. Records become durable in order. Throws BAD_OPTION, BAD_BATCH, OVERLOADED,
+   * NO_SPACE, JOURNAL_FAILED or CLOSED.
+   */
   write(persist: Persist): number;
-  /** Write a good copy of a damaged log batch and return the copy's record number. Throws as `Journal.repair` does. */
+  /**
+   * Write a good copy of a damaged log batch and return the copy's record number. Throws BAD_OPTION if the batch is not
+   * damaged; BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
+   */
   repair(batch: Batch): number;
   /** Read durable batches from the log. `done` is called later. If the read failed, it gets an empty list. */
   read(request: ReadLog, done: (batches: readonly Batch[]) => void): void;

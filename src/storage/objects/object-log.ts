@@ -44,7 +44,7 @@ export class ObjectLog {
       .flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, step) => from + step - this.#firstIndex));
   }
 
-  /** Appends a block or a page, and returns its ticket. Throws like `Journal.append`. */
+  /** Appends a block or a page, and returns its ticket. Throws OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. */
   appendPart(bytes: Uint8Array): number {
     return this.#append(PART, [bytes]);
   }
@@ -55,7 +55,10 @@ export class ObjectLog {
     return this.#append(LABEL, [bytes, bytes]);
   }
 
-  /** Replaces a damaged block or page, and returns its ticket. Throws like `Journal.repair`. */
+  /**
+   * Replaces a damaged block or page, and returns its ticket. Throws BAD_OPTION if it is not damaged; OVERLOADED,
+   * NO_SPACE, JOURNAL_FAILED or CLOSED.
+   */
   repairPart(part: number, bytes: Uint8Array): number {
     const place = {
       sublog: this.sublog,
@@ -68,14 +71,17 @@ export class ObjectLog {
     return this.#journal.repair(encodeBatch({ ...place, kind: 'command', body }).bytes);
   }
 
-  /** The memory of the result is the caller's, also the header of the batch in front of it. Rejects like `Journal.read`. */
+  /**
+   * The memory of the result is the caller's, also the header of the batch in front of it. Rejects with RANGE_GONE,
+   * BEYOND_TAIL, CORRUPT or IO_ERROR.
+   */
   async readPart(part: number): Promise<Uint8Array> {
     return (await this.#read(this.#firstIndex + part)).subarray(1);
   }
 
   /**
    * Reads the last label that is not damaged. `unfinished`: none was written. `unknown`: it may be among the damaged
-   * entries. Rejects with UNSUPPORTED_FORMAT if another version has written here, and like `Journal.read` except for damage.
+   * entries. Rejects with UNSUPPORTED_FORMAT if another version has written here, and with IO_ERROR.
    */
   async readLabel(): Promise<Label | 'unfinished' | 'unknown'> {
     for (let index = this.#nextIndex - 1; index >= this.#firstIndex; index--) {
@@ -89,7 +95,7 @@ export class ObjectLog {
     return 'unknown';
   }
 
-  /** Drops all entries. Throws like `Journal.truncatePrefix`. */
+  /** Drops all entries. Throws NO_SPACE, JOURNAL_FAILED or CLOSED. */
   drop(): void {
     if (!this.isEmpty) this.#journal.truncatePrefix(this.sublog, this.#nextIndex - 1, TERM);
   }

@@ -75,7 +75,7 @@ export class ObjectStore {
     this.#journal = journal;
   }
 
-  /** Finds the objects in the journal, and drops uploads that were interrupted. Rejects like `findObjects`. */
+  /** Finds the objects in the journal, and drops uploads that were interrupted. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
   static async open(journal: Journal): Promise<ObjectStore> {
     const { objects, unfinished, unknown } = await findObjects(journal);
     const store = new ObjectStore(journal);
@@ -135,7 +135,7 @@ export class ObjectStore {
 
   /**
    * Writes the next block. Copies it before returning, and resolves when it is durable. Rejects with SNAPSHOT_REFUSED if the
-   * upload has ended, with TOO_LARGE, and like `Journal.append`.
+   * upload has ended, and with TOO_LARGE, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   write(upload: Upload, bytes: Uint8Array): Promise<void> {
     return this.#within(upload, () => {
@@ -145,8 +145,9 @@ export class ObjectStore {
   }
 
   /**
-   * Ends an upload, and resolves when the object is durable. It replaces an older copy, and takes over its proof. Rejects with
-   * BAD_SNAPSHOT if the label describes other blocks, with CORRUPT if they were damaged at once, and like `write`.
+   * Ends an upload, and resolves when the object is durable. It replaces an older copy, and takes over its proof. Rejects
+   * with BAD_SNAPSHOT if the label describes other blocks, with CORRUPT if they were damaged at once, with
+   * SNAPSHOT_REFUSED if the upload has ended, and with OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   async complete(upload: Upload, label: Label): Promise<void> {
     const { log, sums } = upload;
@@ -180,7 +181,7 @@ export class ObjectStore {
     if (this.#uploads.delete(upload)) this.#free(upload.log);
   }
 
-  /** Resolves when the proof, or a later one, is durable. Rejects with RANGE_GONE, and like `Journal.append`. */
+  /** Resolves when the proof, or a later one, is durable. Rejects with RANGE_GONE, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. */
   async prove(id: ObjectId, proof: Proof): Promise<void> {
     const object = this.#get(id);
     if (object.snapshot === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this object is no snapshot');
@@ -198,7 +199,10 @@ export class ObjectStore {
     return await log.readPart(part);
   }
 
-  /** Replaces a damaged block or page by a copy that the caller has checked. Rejects like `Journal.repair`. */
+  /**
+   * Replaces a damaged block or page by a copy that the caller has checked. Rejects with BAD_OPTION, OVERLOADED, NO_SPACE,
+   * JOURNAL_FAILED or CLOSED.
+   */
   async repair(id: ObjectId, part: number, bytes: Uint8Array): Promise<void> {
     const object = this.#get(id);
     await this.#waits.until(object.log.repairPart(part, bytes));

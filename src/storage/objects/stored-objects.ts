@@ -34,7 +34,7 @@ export interface FoundObjects {
   readonly unknown: ObjectLog[];
 }
 
-/** Rejects like `ObjectLog.readLabel`. */
+/** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with IO_ERROR. */
 export async function findObjects(journal: Journal): Promise<FoundObjects> {
   const found: FoundObjects = { objects: [], unfinished: [], unknown: [] };
   for (const sublog of journal.sublogs()) {

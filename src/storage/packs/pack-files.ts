@@ -130,7 +130,10 @@ export class PackFiles {
     if (names.length > 0) await this.#makeFolder().then(() => syncFolder(this.#folder));
   }
 
-  /** Stores a pack from its checked pieces, in place of any earlier copy. Rejects like `cannotMake`, and like `pieces`. */
+  /**
+   * Stores a pack from its checked pieces, in place of any earlier copy. Rejects with the error of `pieces`, or with
+   * NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system.
+   */
   async store(id: number, pieces: AsyncIterable<Piece> | Iterable<Piece>): Promise<void> {
     await this.#makeFolder();
     const file = new NewFile(this.#pathOf(id));
@@ -169,7 +172,7 @@ export class PackFiles {
     });
   }
 
-  /** Reads every byte of a pack's file, and calls `read` after each piece. Rejects like `read`. */
+  /** Reads every byte of a pack's file, and calls `read` after each piece. Rejects with RANGE_GONE, CORRUPT or IO_ERROR. */
   async verify(id: number, read: (bytes: number) => Promise<void> | void = () => {}): Promise<void> {
     const blocks = await this.#reading(id, async (file, size) => {
       const expected = encodeTrailer({ clusterId: this.clusterId, id }, size);

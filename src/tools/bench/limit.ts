@@ -1,4 +1,4 @@
-/** Finds what limits one load. */
+/** Bottleneck analysis: finds what limits one load. */
 import { formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import type { ClusterFigures } from './hosts/profile.ts';
 import type { BenchReport, Limit } from './report.ts';

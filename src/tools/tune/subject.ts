@@ -81,7 +81,7 @@ export class LogDropper {
 
   /**
    * Does nothing while commands are in flight. Rejects with NO_LEADER if the worker cannot serve, and with the error of a scribe
-   * that cannot store the snapshot. The first call takes a real one, and rejects like `WorkerNode.takeSnapshot`.
+   * that cannot store the snapshot. The first call takes a real one, and rejects with SNAPSHOT_REFUSED if its proof fails.
    */
   async drop(): Promise<void> {
     if (this.#first === null) {

@@ -64,7 +64,7 @@ export function applyPatches(folder: string, patches: readonly Patch[]): void {
 export const loadPatched = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
   loadChanged((folder) => applyPatches(folder, patches));
 
-/** As `loadPatched`, with every private field `#name` made the public field `_name`. */
+/** Loads the patched code, with every private field `#name` made the public field `_name`. */
 export const loadOpened = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
   loadChanged((folder) => {
     applyPatches(folder, patches);

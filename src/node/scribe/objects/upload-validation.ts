@@ -1,4 +1,7 @@
-/** What a scribe checks before an object or a proof reaches its disk, whether a worker sends it or a peer has it. */
+/**
+ * Upload validation: what a scribe checks before an object or a proof reaches its disk, whether a worker sends it or a
+ * peer has it.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ScribeCore } from '../../../core/scribe/core.ts';
@@ -33,7 +36,7 @@ export class UploadValidation {
 
   /**
    * Begins an object of `bytes`; null if that is not known yet. Throws SNAPSHOT_REFUSED on a disk that is no member's, which
-   * must store nothing, NO_SPACE if it cannot fit, and like `ObjectStore.begin`.
+   * must store nothing, NO_SPACE if it cannot fit, and OVERLOADED if too many uploads are under way.
    * No unproven snapshot beyond the index `covers` is dropped to make room.
    */
   begin(bytes: number | null, covers?: number): Upload {
@@ -49,7 +52,10 @@ export class UploadValidation {
     return this.store.begin();
   }
 
-  /** Like `ObjectStore.complete`. Also rejects with SNAPSHOT_REFUSED. */
+  /**
+   * Resolves when the object is durable. Rejects with SNAPSHOT_REFUSED, BAD_SNAPSHOT, CORRUPT, OVERLOADED, NO_SPACE,
+   * JOURNAL_FAILED or CLOSED.
+   */
   async complete(upload: Upload, label: Label): Promise<void> {
     try {
       this.#check(manifestOf(label.descriptor));
@@ -60,14 +66,17 @@ export class UploadValidation {
     this.#changed();
   }
 
-  /** Like `ObjectStore.prove`. Also rejects with SNAPSHOT_REFUSED. */
+  /**
+   * Resolves when the proof is durable. Rejects with SNAPSHOT_REFUSED, RANGE_GONE, OVERLOADED, NO_SPACE, JOURNAL_FAILED or
+   * CLOSED.
+   */
   async prove(id: ObjectId, proof: Proof): Promise<void> {
     this.#check(this.store.find(id)?.snapshot ?? null);
     await this.store.prove(id, proof);
     this.#changed();
   }
 
-  /** Like `ObjectStore.repair`. */
+  /** Replaces a damaged block or page by a copy that the caller has checked. */
   async repair(id: ObjectId, part: number, bytes: Uint8Array): Promise<void> {
     await this.store.repair(id, part, bytes);
     this.#changed();

@@ -156,7 +156,10 @@ export class PackKeeper {
     if (this.#holds.delete(holder)) this.#prune();
   }
 
-  /** Like `PackFiles.store`. Also rejects with NO_SPACE before the journal's headroom is touched, and with SNAPSHOT_REFUSED. */
+  /**
+   * Stores a pack from its checked pieces. Rejects with the errors of `pieces` and of the file system, with NO_SPACE
+   * before the journal's headroom is touched, and with SNAPSHOT_REFUSED.
+   */
   async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
     this.#checkMember();
     this.#lastSize = size;

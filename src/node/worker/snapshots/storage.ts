@@ -1,4 +1,4 @@
-/** The scribes, as one attempt at a snapshot uses them. What was stored and not proven is discarded. */
+/** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not proven is discarded. */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Blocks, storageOf } from '../../../net/rpc/objects.ts';
 import { type Described, discardSnapshot, markProven, storeSnapshot } from '../../../net/rpc/snapshots.ts';

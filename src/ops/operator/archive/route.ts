@@ -1,6 +1,6 @@
 /**
- * The way through an archive to one moment: a snapshot, and the log after it. It goes around objects that turn out to be damaged
- * where others have the same, and fails where they do not. It never ends before the moment.
+ * The restore path. The way through an archive to one moment: a snapshot, and the log after it. It goes around objects
+ * that turn out to be damaged where others have the same, and fails where they do not. It never ends before the moment.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -52,7 +52,10 @@ export class Route {
     if (!this.faults.some(({ message }) => message === fault.message)) this.faults.push(fault);
   }
 
-  /** Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. Throws like `plan`. */
+  /**
+   * Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. At a hole or at damage,
+   * throws an error that says what can be had instead.
+   */
   async *log(
     start: SnapshotName | null,
     after: EntryId,

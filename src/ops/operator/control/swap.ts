@@ -16,18 +16,18 @@ const RESTART_MILLIS = 30_000;
 const POLL_MILLIS = 200;
 
 /**
- * Has each worker try the new module on a copy of the state, one after another. Then orders all of them to replace the state
- * machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on the
- * leader's host: no client can bring code to a worker. Rejects like `findLeader` and `takeSnapshot`, with
- * CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the outcome is
- * `unknown`, the `code` in the status of the workers tells it.
+ * Has each worker try the new module on a copy of the state, one after another. Then orders all of them to replace the
+ * state machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on
+ * the leader's host: no client can bring code to a worker. Rejects with SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE or a
+ * server's refusal, with CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the
+ * outcome is `unknown`, the `code` in the status of the workers tells it.
  */
 export async function swapMachine(contacts: Contacts, path: string, replays = false): Promise<Snapshot> {
   const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
   return await swapCode(contacts, own, replays);
 }
 
-/** Like `swapMachine`, for a module that is bundled already. */
+/** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
 export async function swapCode(contacts: Contacts, code: MachineCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   if (replays) await replay(leader.address, contacts, code);

@@ -34,7 +34,7 @@ export class NewScribes {
 
   /**
    * Formats the directories and lets `fill` write to them. Resolves when all is durable. After any error they are blank, and
-   * if the process is killed, no scribe starts on them. Rejects with NOT_EMPTY, and like `fill`.
+   * if the process is killed, no scribe starts on them. Rejects with NOT_EMPTY, or with the error of `fill`.
    */
   static async make<T>(
     cluster: ClusterFile,

@@ -50,8 +50,8 @@ export class OfflineJournal {
   }
 
   /**
-   * Stores a snapshot as proven, and lets the log begin after it. Resolves when both are durable. Rejects like
-   * `ObjectStore.complete`, and with the errors of `blocks`.
+   * Stores a snapshot as proven, and lets the log begin after it. Resolves when both are durable. Rejects with
+   * BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, and with the errors of `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
     const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
@@ -60,7 +60,7 @@ export class OfflineJournal {
     await this.durable(this.journal.truncatePrefix(CLUSTER_SUBLOG, index, term));
   }
 
-  /** Resolves when the bundle is durable. Rejects like `ObjectStore.complete`. */
+  /** Resolves when the bundle is durable. Rejects with BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED. */
   storeBundle({ meta, bytes }: { readonly meta: Uint8Array; readonly bytes: Uint8Array }): Promise<void> {
     return this.#store(blocksOf(bytes), (totals) => ({ descriptor: { kind: 'bundle', ...totals, meta }, proof: null }));
   }

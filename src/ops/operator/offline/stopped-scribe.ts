@@ -66,7 +66,7 @@ export class StoppedScribe {
     return bundles;
   }
 
-  /** Reads whole batches, of which the first holds the entry `index`. Rejects like `Journal.read`. */
+  /** Reads whole batches, of which the first holds the entry `index`. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT or IO_ERROR. */
   read(index: number, maxBytes: number): Promise<Uint8Array> {
     return this.#opened.journal.read(CLUSTER_SUBLOG, index, maxBytes);
   }

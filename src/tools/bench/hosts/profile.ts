@@ -208,7 +208,7 @@ async function measureRoundTrip(address: string): Promise<RoundTrip | null> {
   }
 }
 
-/** Returns a function that makes a host profile, and rejects like `findLeader`. */
+/** Returns a function that makes a host profile, and rejects with NO_LEADER, UNREACHABLE or a server's refusal. */
 export function hostProfiler(contacts: Contacts, { names, progress }: HostProfileOptions): () => Promise<HostProfile> {
   const disks = new Map<string, { readonly disk: DiskFigures | null; readonly at: number }>();
 

@@ -27,7 +27,10 @@ export interface Inventory {
 const TOOLS = ['flock', 'setsid', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'];
 /** The host needs to write there. */
 const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib', '/var/log', '/var/tmp'];
-/** As `stat -f` calls them. Others share their space with further file systems or with memory, or cannot be frozen. */
+/**
+ * File systems that can be filled and frozen, by their names in `stat -f`. Others share their space with further file
+ * systems or with memory, or cannot be frozen.
+ */
 const PLAIN_FILE_SYSTEMS = ['ext2/ext3', 'xfs', 'f2fs'];
 /** Linux gives its first PID namespace this number. */
 const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
