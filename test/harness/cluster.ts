@@ -1,8 +1,11 @@
 /**
- * Clusters of real processes for tests. A checkout has uWebSockets.js and an installed package has only `ws`, so clusters
+ * Clusters for tests. A checkout has uWebSockets.js and an installed package has only `ws`, so clusters of real processes
  * take turns between the two. The name of the test file decides who begins, and a soak begins with the other one.
  */
+
 import { basename } from 'node:path';
+import type { TestContext } from 'node:test';
+import { Rig, type RigOptions } from '../../src/apps/testing/rig.ts';
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { budget } from './tier.ts';
 
@@ -22,3 +25,18 @@ export const createCluster = (options: ClusterOptions = {}): Promise<Cluster> =>
 export const startCluster = (options: ClusterOptions = {}): Promise<Cluster> => Cluster.start(inTurn(options));
 
 export const withCluster: typeof Cluster.with = (options, body) => Cluster.with(inTurn(options), body);
+
+/** A cluster in this process, which ends with the test. Nothing is formatted or started. */
+export async function createRig(context: TestContext, options?: RigOptions): Promise<Rig> {
+  const rig = await Rig.create(options);
+  context.after(() => rig.close());
+  return rig;
+}
+
+/** A cluster in this process, which ends with the test. Its scribes run, and it has no worker yet. */
+export async function startRig(context: TestContext, options?: RigOptions): Promise<Rig> {
+  const rig = await createRig(context, options);
+  await rig.format();
+  for (const number of rig.file.scribes.keys()) await rig.startScribe(number);
+  return rig;
+}

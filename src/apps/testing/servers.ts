@@ -1,17 +1,13 @@
-/** The servers of a test cluster: real ones, in this process. It must leave no directory, port or thread behind. */
+/** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
-import { freePorts } from '../../hosting.ts';
-import { type ClusterFile, createCluster, formatScribe, ScribeNode, WorkerNode } from '../../index.ts';
+import { basename } from 'node:path';
+import type { ScribeNode, WorkerNode } from '../../index.ts';
 import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
 import type { Release } from './release.ts';
+import { Rig } from './rig.ts';
 
-const HOST = '127.0.0.1';
 /** One to lead, and one to take over. A second scribe would show nothing of a state machine. */
-const WORKERS = 2;
-const SMALLEST_SEGMENT_BYTES = 16 * 1024 * 1024;
+const WORKERS = ['w1', 'w2'];
 const POLL_MILLIS = 5;
 const TIMEOUT_MILLIS = 60_000;
 
@@ -24,34 +20,26 @@ export interface ServersOptions {
 
 export class Servers {
   readonly #options: ServersOptions;
-  readonly #directory = mkdtempSync(join(tmpdir(), 'scriptorium-test-'));
-  readonly #file: ClusterFile;
-  readonly #scribePort: number;
-  readonly #workerPorts: readonly number[];
+  readonly #rig: Rig;
   /** The log is for one name, whatever the files of later releases are called. */
   readonly #machineName: string;
   #release: Release;
-  #scribe: ScribeNode | null = null;
-  readonly #workers = new Map<number, WorkerNode>();
   #failure: { readonly cause: unknown } | null = null;
 
-  private constructor(release: Release, [scribePort, ...workerPorts]: readonly number[], options: ServersOptions) {
+  private constructor(release: Release, rig: Rig, options: ServersOptions) {
     this.#options = options;
     this.#release = release;
     this.#machineName = decodeURIComponent(basename(release.module.pathname));
-    this.#scribePort = scribePort!;
-    this.#workerPorts = workerPorts;
-    const file = createCluster([{ scribeId: 's1', address: `${HOST}:${scribePort}` }]);
-    this.#file = { ...file, createdMillis: options.clock.wallMillis() };
-    process.once('exit', this.#removeDirectory);
+    this.#rig = rig;
   }
 
   /** Resolves when a worker leads. */
   static async start(release: Release, options: ServersOptions): Promise<Servers> {
-    const servers = new Servers(release, await freePorts(1 + WORKERS), options);
+    const rig = await Rig.create();
+    rig.file = { ...rig.file, createdMillis: options.clock.wallMillis() };
+    const servers = new Servers(release, rig, options);
     try {
-      const format = { allowBuffered: true, segmentBytes: SMALLEST_SEGMENT_BYTES };
-      await formatScribe(servers.#file, 's1', join(servers.#directory, 's1'), format);
+      await rig.format();
       await servers.#startAll();
       return servers;
     } catch (error) {
@@ -61,11 +49,11 @@ export class Servers {
   }
 
   get addresses(): readonly string[] {
-    return this.#workerPorts.map((port) => `${HOST}:${port}`);
+    return WORKERS.map((id) => this.#rig.workers.get(id)!.address);
   }
 
   get workers(): readonly WorkerNode[] {
-    return [...this.#workers.values()];
+    return [...this.#rig.workers.values()];
   }
 
   /** Resolves with the worker that leads, once it serves. */
@@ -78,18 +66,18 @@ export class Servers {
   async killLeader(): Promise<void> {
     await this.#allReady();
     const leader = await this.leader();
-    const [port] = [...this.#workers].find(([, worker]) => worker === leader)!;
-    this.#workers.delete(port);
+    const { workerId } = leader.status();
+    this.#rig.workers.delete(workerId);
     await leader.kill();
     await this.leader();
-    await this.#startWorker(port);
+    await this.#startWorker(workerId);
     await this.#allReady();
   }
 
   async restart(): Promise<void> {
     const leader = await this.leader();
     if (leader.status().snapshots.logBytes !== null) await leader.takeSnapshot({ compact: true });
-    await this.#stopAll();
+    await this.#rig.stopAll();
     await this.#startAll();
   }
 
@@ -115,67 +103,38 @@ export class Servers {
     this.#failure = { cause: new ScriptoriumError('CLOSED', 'the test cluster was closed', { outcome: 'unknown' }) };
   }
 
-  async close(): Promise<void> {
-    await this.#stopAll();
-    process.off('exit', this.#removeDirectory);
-    this.#removeDirectory();
+  close(): Promise<void> {
+    return this.#rig.close();
   }
-
-  readonly #removeDirectory = (): void => rmSync(this.#directory, { recursive: true, force: true });
 
   async #roll(release: Release): Promise<void> {
     this.#release = release;
-    for (const port of this.#workerPorts) {
-      await this.#workers.get(port)?.stop();
-      this.#workers.delete(port);
-      await this.#startWorker(port);
+    for (const id of WORKERS) {
+      await this.#startWorker(id);
       await this.#allReady();
     }
   }
 
   async #startAll(): Promise<void> {
-    const { logger } = this.#options;
-    const directory = join(this.#directory, 's1');
-    const place = { host: HOST, port: this.#scribePort, transport: 'ws' } as const;
-    this.#scribe = this.#watched(await ScribeNode.start({ ...place, directory, allowBuffered: true, logger }));
+    this.#watch(await this.#rig.startScribe(0, { transport: 'ws', logger: this.#options.logger }));
     // A worker that is still starting when another fails could not be stopped.
-    const starts = this.#workerPorts.map((port) => this.#startWorker(port));
+    const starts = WORKERS.map((id) => this.#startWorker(id));
     await Promise.allSettled(starts);
     await Promise.all(starts);
     await this.leader();
   }
 
-  async #startWorker(port: number): Promise<void> {
+  async #startWorker(id: string): Promise<void> {
     const { clock, logger, machineOptions } = this.#options;
     const { module, bundle } = this.#release;
-    const worker = await WorkerNode.start(
-      {
-        workerId: `w${this.#workerPorts.indexOf(port) + 1}`,
-        clusterId: this.#file.clusterId,
-        scribes: this.#file.scribes.map(({ address }) => address),
-        host: HOST,
-        port,
-        transport: 'ws',
-        machine: { module, name: this.#machineName, options: machineOptions },
-        logger,
-      },
-      // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
-      { clock, bundle, execArgv: [] },
-    );
-    this.#workers.set(port, this.#watched(worker));
+    const machine = { module, name: this.#machineName, options: machineOptions };
+    // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
+    const shared = { clock, bundle, execArgv: [] };
+    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger }, shared));
   }
 
-  #watched<Server extends ScribeNode | WorkerNode>(server: Server): Server {
+  #watch(server: ScribeNode | WorkerNode): void {
     void server.failed.then((cause) => (this.#failure ??= { cause }));
-    return server;
-  }
-
-  async #stopAll(): Promise<void> {
-    const workers = this.workers;
-    this.#workers.clear();
-    await Promise.all(workers.map((worker) => worker.kill()));
-    await this.#scribe?.stop();
-    this.#scribe = null;
   }
 
   async #allReady(): Promise<void> {

@@ -1,36 +1,27 @@
 /** A reader of the cluster's log gets every committed entry once, whichever scribe lags, hangs or goes away. */
+
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type Batch, ORIGIN } from '../../../src/core/types.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
 import { JournalStore } from '../../../src/node/scribe/log-store.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
-import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import { createRig } from '../../harness/cluster.ts';
+import { makeBatch, TestJournal } from '../../storage/temporary.ts';
 
-const HOST = '127.0.0.1';
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
 
 /** Scribes without a leader, not yet started. Each has the entries up to its number, and knows them to be committed. */
 async function prepare(context: TestContext, lasts: readonly number[]) {
-  const folder = temporaryDirectory();
-  const ports = await freePorts(lasts.length);
-  const file = createCluster(ports.map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` })));
+  const rig = await createRig(context, { scribes: lasts.length });
+  await rig.format();
   for (const [at, last] of lasts.entries()) {
-    await formatScribe(file, `s${at}`, join(folder, `s${at}`), { segmentBytes: SEGMENT_BYTES });
-    const { journal } = await TestJournal.open(join(folder, `s${at}`));
+    const { journal } = await TestJournal.open(rig.pathOf(`s${at}`));
     for (let index = 2; index <= last; index++) journal.append(makeBatch({ term: 2, firstIndex: index }));
     journal.saveCommitHint(0, { index: last, term: 2 });
     await journal.close();
   }
-  const start = async (at: number): Promise<ScribeNode> => {
-    const scribe = await ScribeNode.start({ directory: join(folder, `s${at}`), host: HOST, port: ports[at]! });
-    context.after(() => scribe.stop());
-    return scribe;
-  };
-  return { access: { clusterId: file.clusterId }, addresses: file.scribes.map(({ address }) => address), start };
+  const { clusterId, scribes: addresses } = rig.contacts;
+  return { access: { clusterId }, addresses, start: (at: number) => rig.startScribe(at) };
 }
 
 async function indexes(batches: AsyncIterable<Batch>, each = async (_index: number): Promise<unknown> => null) {

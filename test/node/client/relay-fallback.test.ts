@@ -1,19 +1,15 @@
 /** Clients that reach the workers only through another address, as behind a load balancer. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import type { CertifiedRole } from '../../../src/net/tls/certified-name.ts';
 import { createAuthority } from '../../../src/net/tls/issue.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
-import { WorkerNode } from '../../../src/start-worker.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { createRig } from '../../harness/cluster.ts';
 import { certified } from '../../net/tls/certified.ts';
 import { ScriptedWorker } from './scripted-worker.ts';
 
@@ -35,37 +31,20 @@ async function balance(context: TestContext, ...addresses: readonly string[]): P
 }
 
 test('a follower serves a client that cannot reach the leader: once, and within its role', async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const [scribePort, leaderPort, relayPort, followerPort] = (await freePorts(4)) as [number, number, number, number];
-  const scribes = [`${HOST}:${scribePort}`];
-  const cluster = createCluster([{ scribeId: 'a', address: scribes[0]! }]);
-  const { clusterId } = cluster;
+  const rig = await createRig(context);
+  const { clusterId } = rig.file;
   // Clients do not know the leader's authority, so no connection of theirs to it comes about.
   const [known, unknown] = [await createAuthority(clusterId, 30), await createAuthority(clusterId, 30)];
   const serverTls = (role: CertifiedRole, id: string) =>
     certified(id === 'leader' ? unknown : known, { clusterId, role, id }, [known, unknown]);
-  const startWorker = async (workerId: string, port: number, advertise?: string) =>
-    WorkerNode.start({
-      workerId,
-      clusterId,
-      scribes,
-      host: HOST,
-      port,
-      advertise,
-      machine,
-      tls: await serverTls('worker', workerId),
-    });
-
-  const directory = join(scratch.path, 'a');
-  await formatScribe(cluster, 'a', directory, { allowBuffered: true });
-  const tls = await serverTls('scribe', 'a');
-  await using _scribe = await ScribeNode.start({ directory, host: HOST, port: scribePort, allowBuffered: true, tls });
-  const relay = await Relay.start(`${HOST}:${relayPort}`, `${HOST}:${leaderPort}`);
+  await rig.format();
+  await rig.startScribe(0, { tls: await serverTls('scribe', 's0') });
+  const advertise = await rig.addressOf('relay');
+  const relay = await Relay.start(advertise, await rig.addressOf('leader'));
   context.after(() => relay.close());
-  await using leader = await startWorker('leader', leaderPort, `${HOST}:${relayPort}`);
+  const leader = await rig.startWorker('leader', { machine, advertise, tls: await serverTls('worker', 'leader') });
   await leader.ready(LONG);
-  await using follower = await startWorker('follower', followerPort);
+  const follower = await rig.startWorker('follower', { machine, tls: await serverTls('worker', 'follower') });
   const workers = [await balance(context, follower.address)];
   const connectAs = async (role: CertifiedRole) =>
     Client.connect({ workers, tls: await certified(known, { clusterId, role }) });
@@ -83,7 +62,7 @@ test('a follower serves a client that cannot reach the leader: once, and within 
   const remembered = Buffer.from(await client.read(Buffer.from('all'), LONG)).toString();
   assert.deepEqual(remembered.match(/first|second/g), ['first', 'second']);
 
-  const change = { kind: 'remove', scribeId: 'a' } as const;
+  const change = { kind: 'remove', scribeId: 's0' } as const;
   await assert.rejects(client.changeMembers(change), { code: 'FORBIDDEN' });
   await using operator = await connectAs('admin');
   await assert.rejects(operator.changeMembers(change), { code: 'CHANGE_REFUSED' });

@@ -1,9 +1,9 @@
 /** Scribes among themselves: what a quorum has stored reaches all of them, and damage is repaired from peers. */
+
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
+import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { NAMED_LOGS } from '../../../src/logs.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import { findBundles, loadObject, writeObject } from '../../../src/net/rpc/objects.ts';
 import { Peer } from '../../../src/net/rpc/peers.ts';
 import {
@@ -14,41 +14,21 @@ import {
   storeSnapshot,
 } from '../../../src/net/rpc/snapshots.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { createCluster, formatNonVoter, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
-import { WorkerNode } from '../../../src/start-worker.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../src/wire/snapshot.ts';
+import { startRig } from '../../harness/cluster.ts';
 import { blocksNamed, collect, damage, sumsOf } from '../../storage/objects.ts';
-import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 
-const HOST = '127.0.0.1';
 const BLOCKS = blocksNamed('the state', 20);
 const AT_ONCE = { bytes: 0, millis: 0 };
-const FORMAT = { allowBuffered: true, segmentBytes: SEGMENT_BYTES };
 const ALL = [0, 1, 2];
 
 async function startScribes(context: TestContext) {
-  const scratch = scratchDirectory();
-  const ports = await freePorts(3);
-  const addresses = ports.map((port) => `${HOST}:${port}`);
-  const cluster = createCluster(addresses.map((address, number) => ({ scribeId: `s${number}`, address })));
-  const directories = ALL.map((number) => join(scratch.path, `s${number}`));
-  const nodes: ScribeNode[] = [];
-  const start = async (number: number): Promise<void> => {
-    const where = { directory: directories[number]!, host: HOST, port: ports[number]! };
-    nodes[number] = await ScribeNode.start({ ...where, allowBuffered: true });
-  };
-  context.after(async () => {
-    await Promise.all(nodes.map((node) => node.stop()));
-    scratch.remove();
-  });
-  for (const number of ALL) {
-    await formatScribe(cluster, `s${number}`, directories[number]!, FORMAT);
-    await start(number);
-  }
+  const rig = await startRig(context, { scribes: 3 });
+  const { file: cluster, scribes: nodes } = rig;
+  const addresses = rig.contacts.scribes;
   const access = { clusterId: cluster.clusterId };
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: cluster.scribes } };
   const store = (index: number, on = addresses) =>
@@ -61,8 +41,8 @@ async function startScribes(context: TestContext) {
   /** Stops the scribes, lets `hurt` change their directories, and starts them again. */
   const restart = async (numbers: readonly number[], hurt: (directory: string, number: number) => void) => {
     await Promise.all(numbers.map((number) => nodes[number]!.stop()));
-    for (const number of numbers) hurt(directories[number]!, number);
-    await Promise.all(numbers.map(start));
+    for (const number of numbers) hurt(rig.pathOf(`s${number}`), number);
+    await Promise.all(numbers.map((number) => rig.startScribe(number)));
   };
   const whole = (index: number) =>
     until(
@@ -146,32 +126,17 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('a new scribe has the bundles by the time the only other one may go', async (context) => {
-    const scratch = scratchDirectory();
-    context.after(() => scratch.remove());
-    const [oldPort, newPort, port] = (await freePorts(3)) as [number, number, number];
-    const scribes = [`${HOST}:${oldPort}`];
-    const cluster = createCluster([{ scribeId: 'old', address: scribes[0]! }]);
-    const { clusterId } = cluster;
-    await formatScribe(cluster, 'old', join(scratch.path, 'old'), FORMAT);
-    await formatNonVoter(cluster, 'new', join(scratch.path, 'new'), FORMAT);
-    const start = (name: string, port: number) =>
-      ScribeNode.start({ directory: join(scratch.path, name), host: HOST, port, allowBuffered: true });
-    await using _ = await start('old', oldPort);
-    await using fresh = await start('new', newPort);
+    const rig = await startRig(context);
+    const { clusterId, scribes } = rig.contacts;
+    await formatNonVoter(rig.file, 's1', rig.pathOf('s1'), FORMAT);
+    const fresh = await rig.startScribe(1);
     // Large enough to take longer than the change of members.
     const code = Array.from({ length: 16 }, () => Buffer.alloc(SNAPSHOT_BLOCK_BYTES));
     await writeObject({ clusterId }, scribes, 1, 'bundle', code, Buffer.alloc(16));
-    await using worker = await WorkerNode.start({
-      workerId: 'w',
-      clusterId,
-      scribes,
-      host: HOST,
-      port,
-      machine: NAMED_LOGS,
-    });
+    const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
     await using client = await Client.connect({ workers: [worker.address] });
-    const member = { scribeId: 'new', storageUuid: fresh.status().storageUuid, address: fresh.address };
-    await client.changeMembers({ kind: 'replace', scribeId: 'old', member }, { deadlineMillis: 60_000 });
+    const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
+    await client.changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
     assert.equal(fresh.status().objects.held, 1);
   });
 

@@ -1,29 +1,25 @@
 /** Packs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
+
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { freePorts } from '../../../src/net/free-ports.ts';
+import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { openPackStore, PACK_BLOCK_BYTES } from '../../../src/net/rpc/packs.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
 import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
-import { createCluster, formatNonVoter, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { readSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
 import { verifyPacks } from '../../../src/ops/operator/offline/offline-packs.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
-import { WorkerNode } from '../../../src/start-worker.ts';
 import { packFileName } from '../../../src/storage/packs/pack-files.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { SEGMENT_BYTES } from '../../storage/temporary.ts';
+import { createRig } from '../../harness/cluster.ts';
 
-const HOST = '127.0.0.1';
-const FORMAT = { allowBuffered: true, segmentBytes: SEGMENT_BYTES };
 /** All clusters share one event loop, whose delays must not cost a leader its place. */
 const TIMING = { electionTimeoutMillis: 5000 };
 /** More than one piece, and no whole number of blocks. */
@@ -35,48 +31,25 @@ const MACHINE = `export default () => ({
 });`;
 
 async function startScribes(context: TestContext, count = 3) {
-  const scratch = scratchDirectory();
-  const ports = await freePorts(count + 2);
-  const addressOf = (number: number) => `${HOST}:${ports[number]}`;
-  const pathOf = (name: string) => join(scratch.path, name);
-  const all = Array.from({ length: count }, (_, number) => number);
-  const cluster = createCluster(all.map((number) => ({ scribeId: `s${number}`, address: addressOf(number) })));
-  const { clusterId } = cluster;
-  const nodes: ScribeNode[] = [];
-  const endings: (() => unknown)[] = [];
-  context.after(async () => {
-    for (const end of endings.reverse()) await end();
-    await Promise.all(nodes.map((node) => node.stop()));
-    scratch.remove();
-  });
-  const start = async (number: number, directory = pathOf(`s${number}`)): Promise<ScribeNode> => {
-    nodes[number] = await ScribeNode.start({
-      directory,
-      host: HOST,
-      port: ports[number]!,
-      ...TIMING,
-      allowBuffered: true,
-    });
-    return nodes[number];
-  };
-  for (const number of all) {
-    await formatScribe(cluster, `s${number}`, pathOf(`s${number}`), FORMAT);
-    await start(number);
-  }
-  const on = (numbers: readonly number[], id = clusterId) => {
-    const members = { scribes: numbers.map(addressOf), quorum: Math.min(2, numbers.length) };
+  const rig = await createRig(context, { scribes: count });
+  const { file: cluster, scribes: nodes } = rig;
+  const pathOf = (name: string) => rig.pathOf(name);
+  const all = [...cluster.scribes.keys()];
+  const start = (number: number, directory = pathOf(`s${number}`)) => rig.startScribe(number, { ...TIMING, directory });
+  await rig.format();
+  for (const number of all) await start(number);
+  const on = (numbers: readonly number[], id = cluster.clusterId) => {
+    const members = { scribes: numbers.map((number) => nodes[number]!.address), quorum: Math.min(2, numbers.length) };
     const store = openPackStore({ clusterId: id }, () => members);
-    endings.push(() => store.close());
+    context.after(() => store.close());
     return store;
   };
-  const contacts = { clusterId, scribes: all.map(addressOf), workers: [] };
+  const contacts = { ...rig.contacts, workers: [] };
   const startWorker = async (): Promise<Client> => {
     writeFileSync(pathOf('machine.mjs'), MACHINE);
-    const where = { host: HOST, port: ports[count + 1]!, machine: { module: pathToFileURL(pathOf('machine.mjs')) } };
-    const worker = await WorkerNode.start({ workerId: 'w', clusterId, scribes: contacts.scribes, ...TIMING, ...where });
-    endings.push(() => worker.stop());
+    const worker = await rig.startWorker('w', { ...TIMING, machine: { module: pathToFileURL(pathOf('machine.mjs')) } });
     const client = await Client.connect({ workers: [worker.address] });
-    endings.push(() => client.close());
+    context.after(() => client.close());
     return client;
   };
   const fileOf = (number: number, id: number) => join(pathOf(`s${number}`), 'packs', packFileName(id));
@@ -91,7 +64,7 @@ async function startScribes(context: TestContext, count = 3) {
       const pairs = Object.entries(expected);
       return shown.every((packs) => pairs.every(([key, value]) => Reflect.get(packs, key) === value)) || undefined;
     });
-  return { cluster, contacts, nodes, all, addressOf, pathOf, fileOf, start, startWorker, on, flip, shows };
+  return { cluster, contacts, nodes, all, rig, pathOf, fileOf, start, startWorker, on, flip, shows };
 }
 
 const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
@@ -159,7 +132,7 @@ describe('packs on scribes', { concurrency: true }, () => {
   });
 
   test('a backup has the packs of its snapshot, and a new cluster reads them', async (context) => {
-    const { contacts, nodes, all, on, shows, start, startWorker, pathOf, addressOf } = await startScribes(context);
+    const { contacts, nodes, all, on, shows, start, startWorker, pathOf, rig } = await startScribes(context);
     const client = await startWorker();
     const store = on(all);
     for (const id of [1, 2, 3]) await store.write(id, [id === 2 ? LARGE : SMALL]);
@@ -180,7 +153,7 @@ describe('packs on scribes', { concurrency: true }, () => {
     await shows({ held: 0 });
 
     const backup = await readSnapshotFile(pathOf('backup'));
-    const restored = restoredFrom(createCluster([{ scribeId: 'new', address: addressOf(3) }]), backup);
+    const restored = restoredFrom(createCluster([{ scribeId: 'new', address: await rig.addressOf('s3') }]), backup);
     await formatFromSnapshot(restored, 'new', pathOf('new'), backup, FORMAT);
     await start(3, pathOf('new'));
     assert.equal(nodes[3]!.status().packs.held, 2);

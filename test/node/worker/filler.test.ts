@@ -1,7 +1,6 @@
 /** Filler is logged like commands, is seen by nothing that reads commands, and is not left on the disks unasked. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import { silentLogger } from '../../../src/base/log.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import type { WorkerNode } from '../../../src/start-worker.ts';
@@ -42,7 +41,7 @@ describe('filler', () => {
 
   it('is refused by a cluster that takes no snapshots, unless the caller insists', async (context) => {
     const { startWorker } = await seatCluster(context);
-    const client = await clientOf(context, await startWorker({}, silentLogger, { snapshotLogBytes: 0 }));
+    const client = await clientOf(context, await startWorker({}, { snapshotLogBytes: 0 }));
     await assert.rejects(client.fill(bytes('x'), TIMEOUT), { code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });
     await client.fill(bytes('x'), { ...TIMEOUT, evenIfFull: true });
   });

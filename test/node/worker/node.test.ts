@@ -1,49 +1,23 @@
 /** A worker as the log itself, over a real scribe: what it says stays true when its state machine dies, and when it is stopped. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../../src/base/log.ts';
-import { addressOf } from '../../../src/net/address.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
 import { WorkerNode } from '../../../src/start-worker.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { startRig } from '../../harness/cluster.ts';
 import { writeModules } from '../machine/modules.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 /** Far longer than the test may take. */
 const TIMEOUT = { deadlineMillis: 600_000 };
 
-async function start(
-  context: TestContext,
-  host = '127.0.0.1',
-  more: Partial<WorkerNodeOptions> = {},
-): Promise<WorkerNode> {
-  const scratch = scratchDirectory();
-  const [scribePort, port] = (await freePorts(2)) as [number, number];
-  const cluster = createCluster([{ scribeId: 'a', address: addressOf(host, scribePort) }]);
-  const directory = join(scratch.path, 'a');
-  await formatScribe(cluster, 'a', directory, { allowBuffered: true });
-  const scribe = await ScribeNode.start({ directory, host, port: scribePort, allowBuffered: true });
-  const worker = await WorkerNode.start({
-    workerId: 'w1',
-    clusterId: cluster.clusterId,
-    scribes: [addressOf(host, scribePort)],
-    host,
-    port,
-    machine: { module: RECORDER, options: '#' },
-    ...more,
-  });
-  context.after(async () => {
-    await worker.stop();
-    await scribe.stop();
-    scratch.remove();
-  });
-  return worker;
+async function start(context: TestContext, host = '127.0.0.1', more: Partial<WorkerNodeOptions> = {}) {
+  const rig = await startRig(context, { host });
+  return await rig.startWorker('w1', { machine: { module: RECORDER, options: '#' }, ...more });
 }
 
 test('names and addresses that are none are refused before anything starts', async () => {

@@ -1,21 +1,19 @@
 /** A cluster in this process whose workers are started with releases of a small state machine. */
+
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { pause } from '../../../src/base/clock.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
 import type { SnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
-import { WorkerNode } from '../../../src/start-worker.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import type { WorkerNode } from '../../../src/start-worker.ts';
+import { createRig } from '../../harness/cluster.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
 import { writeModules } from '../machine/modules.ts';
 
 export const LONG = { deadlineMillis: 120_000 };
 const POLL_MILLIS = 20;
-const host = '127.0.0.1';
 
 /** Source text of `snapshot` and `restore`. */
 export const SAVING = {
@@ -39,40 +37,21 @@ export async function startCluster(
   context: TestContext,
   { scribes = 1, hasTls = false, backup = null as SnapshotFile | null } = {},
 ) {
-  const scratch = scratchDirectory();
-  const ports = await freePorts(scribes + 3);
-  const created = createCluster(
-    ports.slice(0, scribes).map((port, position) => ({ scribeId: `s${position}`, address: `${host}:${port}` })),
-  );
-  const cluster = backup === null ? created : restoredFrom(created, backup);
-  const { clusterId } = cluster;
+  const rig = await createRig(context, { scribes });
+  if (backup === null) await rig.format();
+  else rig.file = restoredFrom(rig.file, backup);
+  const { clusterId } = rig.file;
   const authority = hasTls ? await newAuthority() : null;
   const tlsOf = async (role: 'scribe' | 'worker', id: string) =>
     authority === null ? {} : { tls: await certified(authority, { clusterId, role, id }) };
-  const workers = new Map<number, WorkerNode>();
-  const nodes: ScribeNode[] = [];
-  context.after(async () => {
-    for (const node of [...workers.values(), ...nodes]) await node.stop();
-    scratch.remove();
-  });
-  for (const [position, { scribeId }] of cluster.scribes.entries()) {
-    const place = { directory: join(scratch.path, scribeId), host, port: ports[position]!, allowBuffered: true };
-    if (backup === null) await formatScribe(cluster, scribeId, place.directory, { allowBuffered: true });
-    else await formatFromSnapshot(cluster, scribeId, place.directory, backup, { allowBuffered: true });
-    nodes.push(await ScribeNode.start({ ...place, ...(await tlsOf('scribe', scribeId)) }));
+  for (const [number, { scribeId }] of rig.file.scribes.entries()) {
+    if (backup !== null) await formatFromSnapshot(rig.file, scribeId, rig.pathOf(scribeId), backup, FORMAT);
+    await rig.startScribe(number, await tlsOf('scribe', scribeId));
   }
-  const contacts = { clusterId, scribes: cluster.scribes.map(({ address }) => address) };
-
   /** Stops the worker if it runs, and starts it with `module`. */
-  async function start(number: number, module: URL): Promise<WorkerNode> {
-    await workers.get(number)?.stop();
-    const workerId = `w${number}`;
-    const place = { host, port: ports[scribes + number]!, ...(await tlsOf('worker', workerId)) };
-    const worker = await WorkerNode.start({ ...contacts, ...place, workerId, machine: { module } });
-    workers.set(number, worker);
-    return worker;
-  }
-  return { contacts: { ...contacts, workers: [] }, start, tlsOf };
+  const start = async (number: number, module: URL): Promise<WorkerNode> =>
+    await rig.startWorker(`w${number}`, { ...(await tlsOf('worker', `w${number}`)), machine: { module } });
+  return { contacts: { ...rig.contacts, workers: [] }, start, tlsOf };
 }
 
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

@@ -20,7 +20,7 @@ test('M14: a worker that answers differently is named, without a digest to tell 
   const { startWorker } = await seatCluster(context);
   const errors: string[] = [];
   const logger = { ...silentLogger, error: (_: object, message: string) => void errors.push(message) };
-  const leader = await startWorker({ shows: 'results' }, logger);
+  const leader = await startWorker({ shows: 'results' }, { logger });
   await startWorker({ shows: 'results', accent: '!' });
   await sell(leader, '1A');
   assert.match(await until('an error', () => errors[0]), /workers have different states: one on w1, one on w2/);

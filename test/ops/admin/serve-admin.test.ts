@@ -1,23 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { serveAdmin, WorkerNode } from '../../../src/index.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
+import { serveAdmin } from '../../../src/index.ts';
+import { createRig } from '../../harness/cluster.ts';
 import { parseExposition } from './exposition-parser.ts';
 
 const host = '127.0.0.1';
 const machine = { module: new URL('../../node/machine/machines/recorder.js', import.meta.url), options: '#' };
 
 test('an embedded worker has metrics and probes, and shows them to strangers only if it may', async (context) => {
-  const [port, nobody] = (await freePorts(2)) as [number, number];
-  const scribes = [`${host}:${nobody}`];
-  await using worker = await WorkerNode.start({
-    workerId: 'w',
-    clusterId: 'c1'.repeat(16),
-    scribes,
-    host,
-    port,
-    machine,
-  });
+  const worker = await (await createRig(context)).startWorker('w', { machine });
   const admin = await serveAdmin(worker, { host, port: 0 });
   context.after(() => admin.close());
   const get = (path: string): Promise<Response> => fetch(`http://${admin.address}${path}`);

@@ -1,29 +1,18 @@
 /** A feed that is behind at a snapshot goes on, holds what it reads, and can begin again from a snapshot. */
+
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
-import { WorkerNode } from '../../../src/start-worker.ts';
-import { SEGMENT_BYTES, temporaryDirectory } from '../../storage/temporary.ts';
+import { startRig } from '../../harness/cluster.ts';
 
-const HOST = '127.0.0.1';
 const MACHINE = { module: new URL('../../node/machine/machines/list.js', import.meta.url) };
 
 async function start(context: TestContext, more: Partial<WorkerNodeOptions> = {}) {
-  const [scribePort, port] = (await freePorts(2)) as [number, number];
-  const scribes = [`${HOST}:${scribePort}`];
-  const cluster = createCluster([{ scribeId: 'a', address: scribes[0]! }]);
-  const directory = join(temporaryDirectory(), 'a');
-  await formatScribe(cluster, 'a', directory, { segmentBytes: SEGMENT_BYTES });
-  const scribe = await ScribeNode.start({ directory, host: HOST, port: scribePort });
-  const where = { clusterId: cluster.clusterId, scribes };
-  const worker = await WorkerNode.start({ ...where, workerId: 'w1', host: HOST, port, machine: MACHINE, ...more });
-  context.after(() => worker.stop().then(() => scribe.stop()));
+  const rig = await startRig(context);
+  const where = rig.contacts;
+  const worker = await rig.startWorker('w1', { machine: MACHINE, ...more });
   const write = async (text: string): Promise<number> =>
     (await worker.propose(Buffer.from(text), { deadlineMillis: 600_000 })).index;
   const read = async (options: Partial<CommittedOptions>): Promise<string[]> => {
@@ -31,7 +20,7 @@ async function start(context: TestContext, more: Partial<WorkerNodeOptions> = {}
     for await (const { command } of committedCommands({ ...where, ...options })) seen.push(textOf(command));
     return seen;
   };
-  return { where, scribe, worker, write, read };
+  return { where, scribe: rig.scribes[0]!, worker, write, read };
 }
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

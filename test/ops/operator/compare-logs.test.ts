@@ -1,16 +1,15 @@
 /** Logs of running scribes are compared from where all of them have entries, since each may have dropped its start. */
+
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ORIGIN } from '../../../src/core/types.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import type { ScribeNode } from '../../../src/node/scribe/node.ts';
 import { compareLogs } from '../../../src/ops/operator/control/compare-logs.ts';
-import { type ClusterFile, createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
-import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import type { ClusterFile } from '../../../src/ops/operator/files/cluster-file.ts';
+import { createRig } from '../../harness/cluster.ts';
+import { makeBatch, TestJournal } from '../../storage/temporary.ts';
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 
-const HOST = '127.0.0.1';
 const LAST = 9;
 
 interface Shape {
@@ -25,23 +24,19 @@ interface Shape {
 
 /** A scribe for each shape. All know that the entries up to LAST are committed, as far as they have them. */
 async function startScribes(context: TestContext, shapes: readonly Shape[]) {
-  const folder = temporaryDirectory();
-  const ports = await freePorts(shapes.length);
-  const file = createCluster(ports.map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` })));
-  const scribes: ScribeNode[] = [];
-  context.after(() => Promise.all(scribes.map((scribe) => scribe.stop())));
+  const rig = await createRig(context, { scribes: shapes.length });
+  await rig.format();
   for (const [at, { last, term = 2, since = 2, dropped }] of shapes.entries()) {
-    const directory = join(folder, `s${at}`);
-    await formatScribe(file, `s${at}`, directory, { segmentBytes: SEGMENT_BYTES });
+    const directory = rig.pathOf(`s${at}`);
     const { journal } = await TestJournal.open(directory);
     const termOf = (index: number): number => (index < since ? 2 : term);
     for (let index = 2; index <= last; index++) journal.append(makeBatch({ term: termOf(index), firstIndex: index }));
     journal.saveCommitHint(0, { index: last, term: termOf(last) });
     await journal.close();
     if (dropped !== undefined) await coverStart(directory, sourceOf({ id: { index: dropped, term: termOf(dropped) } }));
-    scribes.push(await ScribeNode.start({ directory, host: HOST, port: ports[at]! }));
+    await rig.startScribe(at);
   }
-  return { file, scribes };
+  return rig;
 }
 
 async function compared({ clusterId, scribes }: ClusterFile) {

@@ -1,47 +1,41 @@
 /** A server that turns an operator away is never taken for absent. */
+
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
+import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { furthestScribe } from '../../../src/net/rpc/status-queries.ts';
 import { type Access, openSecurity } from '../../../src/net/security.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
 import { findLeader, newestConfiguration } from '../../../src/ops/operator/control/members.ts';
 import { skipEntry } from '../../../src/ops/operator/control/skip.ts';
 import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
 import { assertNotStarted } from '../../../src/ops/operator/offline/first-start.ts';
 import { planRecovery } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { createRig } from '../../harness/cluster.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
 
 test('without a fit certificate, an operator learns that, and formats nothing', async (context) => {
-  const scratch = scratchDirectory();
+  const rig = await createRig(context);
   const authority = await newAuthority();
-  const made = createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]);
-  const { clusterId } = made;
-  const place = { directory: join(scratch.path, 'a'), host: '127.0.0.1', port: 0, allowBuffered: true };
-  await formatScribe(made, 'a', place.directory, { segmentBytes: 16 * 1024 * 1024, allowBuffered: true });
+  const { clusterId } = rig.file;
+  await rig.format();
   const admin = await certified(authority, { clusterId, role: 'admin' });
-  await assert.rejects(ScribeNode.start({ ...place, tls: admin }), { code: 'BAD_CERTIFICATE' });
-  const scribe = await ScribeNode.start({
-    ...place,
-    tls: await certified(authority, { clusterId, role: 'scribe', id: 'a' }),
-  });
-  context.after(() => scribe.stop().finally(scratch.remove));
-  const file = { ...made, contacts: [scribe.address] };
+  await assert.rejects(rig.startScribe(0, { tls: admin }), { code: 'BAD_CERTIFICATE' });
+  const scribe = await rig.startScribe(0, { tls: await certified(authority, { clusterId, role: 'scribe', id: 's0' }) });
+  const file = { ...rig.file, contacts: [scribe.address] };
   const accessWith = async (tls: string | undefined): Promise<Access> => {
     const { security, release } = await openSecurity(tls);
     context.after(release);
     return { clusterId, security };
   };
-  await assertNotStarted(file, 'a', await accessWith(admin));
+  await assertNotStarted(file, 's0', await accessWith(admin));
 
   const pair = createCluster([
-    { scribeId: 'a', address: scribe.address },
-    { scribeId: 'b', address: '127.0.0.1:1' },
+    { scribeId: 's0', address: scribe.address },
+    { scribeId: 's1', address: '127.0.0.1:1' },
   ]);
-  const survivor = join(scratch.path, 'b');
-  await formatScribe(pair, 'b', survivor, { segmentBytes: 16 * 1024 * 1024, allowBuffered: true });
+  const survivor = rig.pathOf('s1');
+  await formatScribe(pair, 's1', survivor, FORMAT);
   await assert.rejects(planRecovery([survivor], true), { code: 'CHANGE_REFUSED', message: /a server runs/ });
 
   for (const [tls, code, message] of [
@@ -55,7 +49,7 @@ test('without a fit certificate, an operator learns that, and formats nothing', 
     [await certified(authority, { clusterId, role: 'scribe', id: 'gone' }), 'FORBIDDEN', /no member/],
   ] as const) {
     const contacts = { ...(await accessWith(tls)), scribes: [scribe.address, '127.0.0.1:1'], workers: [] };
-    await assert.rejects(assertNotStarted(file, 'a', contacts), { code: 'CHANGE_REFUSED', message });
+    await assert.rejects(assertNotStarted(file, 's0', contacts), { code: 'CHANGE_REFUSED', message });
     await assert.rejects(findLeader(contacts), { code, message });
     await assert.rejects(skipEntry(contacts, 2), { code, message });
     await assert.rejects(newestConfiguration(contacts.scribes, contacts), { code, message });

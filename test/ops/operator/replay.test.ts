@@ -1,21 +1,20 @@
 /** `replay` of a log whose start was dropped: the state machines begin with the snapshot. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { encodeCommand } from '../../../src/apps/kv/format.ts';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
-import { freePorts } from '../../../src/net/free-ports.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
 import { machineBatch } from '../../../src/node/machine/tasks.ts';
-import { ScribeNode } from '../../../src/node/scribe/node.ts';
 import type { History } from '../../../src/ops/operator/control/history.ts';
 import { withClusterHistory, withDirectoryHistory } from '../../../src/ops/operator/control/log-source.ts';
 import { replay } from '../../../src/ops/operator/control/replay.ts';
-import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
 import { decodeBatches, encodeBatch } from '../../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
-import { SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import { createRig } from '../../harness/cluster.ts';
+import { TestJournal } from '../../storage/temporary.ts';
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 
 const MACHINE = KEY_VALUE_STORE;
@@ -45,12 +44,10 @@ async function snapshotOf(genesis: Uint8Array) {
   }
 }
 
-test('M08: a dropped start is replaced by the snapshot, from a directory and from a running scribe', async () => {
-  const [port] = (await freePorts(1)) as [number];
-  const address = `127.0.0.1:${port}`;
-  const file = createCluster([{ scribeId: 'a', address }]);
-  const directory = join(temporaryDirectory(), 'a');
-  await formatScribe(file, 'a', directory, { segmentBytes: SEGMENT_BYTES });
+test('M08: a dropped start is replaced by the snapshot, from a directory and from a running scribe', async (context) => {
+  const rig = await createRig(context);
+  const directory = rig.pathOf('s0');
+  await rig.format();
   const { journal } = await TestJournal.open(directory);
   const genesis = await journal.read(0, 1, 1);
   for (const { bytes } of increments) journal.append(bytes);
@@ -72,6 +69,6 @@ test('M08: a dropped start is replaced by the snapshot, from a directory and fro
   const without = (history: History) => replay(history, { module: WITHOUT_RESTORE }, null);
   await assert.rejects(withDirectoryHistory(directory, false, without), { code: 'SNAPSHOT_REFUSED' });
 
-  await using _scribe = await ScribeNode.start({ directory, host: '127.0.0.1', port });
-  assert.deepEqual(await withClusterHistory(file, [address], both), left);
+  const { address } = await rig.startScribe(0);
+  assert.deepEqual(await withClusterHistory(rig.file, [address], both), left);
 });

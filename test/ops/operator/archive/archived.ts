@@ -1,14 +1,15 @@
 /** Archives for tests of restoring, written from the log of a real cluster in this process, and clusters that start from them. */
+
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../../../src/core/types.ts';
+import { splitAddress } from '../../../../src/net/address.ts';
 import { freePorts } from '../../../../src/net/free-ports.ts';
 import { readClusterLog } from '../../../../src/net/rpc/log-reader.ts';
 import { readBundles } from '../../../../src/net/rpc/objects.ts';
 import { readSnapshot } from '../../../../src/net/rpc/snapshots.ts';
 import { MAX_BUNDLE_BYTES } from '../../../../src/node/machine/programs/stored-bundle.ts';
-import { ScribeNode } from '../../../../src/node/scribe/node.ts';
 import type { WorkerNodeOptions } from '../../../../src/node/worker/options.ts';
 import { Archive } from '../../../../src/ops/archive/archive.ts';
 import type { ArchiveKey } from '../../../../src/ops/archive/format/key.ts';
@@ -16,7 +17,7 @@ import { openStore } from '../../../../src/ops/archive/store/open.ts';
 import type { RestoreOptions } from '../../../../src/ops/operator/archive/restore.ts';
 import { type ClusterFile, createCluster } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { makeCluster, restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
-import { WorkerNode } from '../../../../src/start-worker.ts';
+import { createRig } from '../../../harness/cluster.ts';
 import { SEGMENT_BYTES, temporaryDirectory } from '../../../storage/temporary.ts';
 
 const HOST = '127.0.0.1';
@@ -34,21 +35,13 @@ export async function startCluster(
   root: string,
   more: Partial<WorkerNodeOptions> = {},
 ) {
-  const scribes = cluster.scribes.map(({ address }) => address);
-  const scribe = await ScribeNode.start({
-    directory: join(root, 'a'),
-    host: HOST,
-    port: Number(scribes[0]!.split(':')[1]),
-  });
-  const where = { clusterId: cluster.clusterId, scribes };
-  const [port] = (await freePorts(1)) as [number];
-  const worker = await WorkerNode.start({ ...where, workerId: 'w1', host: HOST, port, machine: LIST, ...more });
-  let stopped: Promise<void> | undefined;
-  const stop = (): Promise<void> => (stopped ??= worker.stop().then(() => scribe.stop()));
-  context.after(stop);
+  const rig = await createRig(context);
+  rig.file = cluster;
+  const scribe = await rig.startScribe(0, { directory: join(root, 'a'), ...splitAddress(cluster.scribes[0]!.address) });
+  const worker = await rig.startWorker('w1', { machine: LIST, ...more });
   const write = async (text: string): Promise<number> =>
     (await worker.propose(Buffer.from(text), { deadlineMillis: 600_000 })).index;
-  return { where, scribe, worker, address: `${HOST}:${port}`, write, stop };
+  return { where: rig.contacts, scribe, worker, address: worker.address, write, stop: () => rig.stopAll() };
 }
 
 /** A running cluster whose history goes to a folder when the test says so, which decides where segments end. */

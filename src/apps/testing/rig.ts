@@ -1,0 +1,114 @@
+/** Real scribes and workers in this process, started and stopped one by one. It must leave no directory, port or thread behind. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { addressOf, freePorts } from '../../hosting.ts';
+import {
+  type ClusterFile,
+  createCluster,
+  formatScribe,
+  type Quorums,
+  ScribeNode,
+  type ScribeNodeOptions,
+  WorkerNode,
+} from '../../index.ts';
+
+/** The smallest segments, on any file system. */
+export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
+
+type WorkerArguments = Parameters<typeof WorkerNode.start>;
+
+export interface RigOptions {
+  /** Number of members, which are called `s0`, `s1` and so on; default 1. */
+  readonly scribes?: number;
+  /** Default: majorities. */
+  readonly quorums?: Quorums;
+  /** Default: 127.0.0.1. */
+  readonly host?: string;
+}
+
+export class Rig {
+  /** It may be replaced until scribes are formatted, such as by that of a restored cluster. */
+  file!: ClusterFile;
+  /** The servers that were started last under each number or id, whether or not they still run. */
+  readonly scribes: ScribeNode[] = [];
+  readonly workers = new Map<string, WorkerNode>();
+  readonly #host: string;
+  readonly #ports = new Map<string, Promise<number[]>>();
+  readonly #directory = mkdtempSync(join(tmpdir(), 'scriptorium-test-'));
+
+  private constructor(host: string) {
+    this.#host = host;
+    process.once('exit', this.#removeDirectory);
+  }
+
+  /** Formats and starts nothing. */
+  static async create({ scribes = 1, quorums, host = '127.0.0.1' }: RigOptions = {}): Promise<Rig> {
+    const rig = new Rig(host);
+    const members = [];
+    for (let number = 0; number < scribes; number++)
+      members.push({ scribeId: `s${number}`, address: await rig.addressOf(`s${number}`) });
+    rig.file = createCluster(members, quorums);
+    return rig;
+  }
+
+  get contacts(): { clusterId: string; scribes: string[] } {
+    return { clusterId: this.file.clusterId, scribes: this.file.scribes.map(({ address }) => address) };
+  }
+
+  /** A server has the same port at each start. */
+  async portOf(id: string): Promise<number> {
+    if (!this.#ports.has(id)) this.#ports.set(id, freePorts(1));
+    return (await this.#ports.get(id)!)[0]!;
+  }
+
+  async addressOf(id: string): Promise<string> {
+    return addressOf(this.#host, await this.portOf(id));
+  }
+
+  /** A place in the rig's directory. That of a scribe is called by its id. */
+  pathOf(name: string): string {
+    return join(this.#directory, name);
+  }
+
+  async format(): Promise<void> {
+    for (const { scribeId } of this.file.scribes)
+      await formatScribe(this.file, scribeId, this.pathOf(scribeId), FORMAT);
+  }
+
+  /** The scribe must not be running. It need not be a member. */
+  async startScribe(number: number, options: Partial<ScribeNodeOptions> = {}): Promise<ScribeNode> {
+    const place = { directory: this.pathOf(`s${number}`), host: this.#host, port: await this.portOf(`s${number}`) };
+    this.scribes[number] = await ScribeNode.start({ ...place, allowBuffered: true, ...options });
+    return this.scribes[number];
+  }
+
+  /** Stops the worker of this id if it runs. Does not wait for the new one to be ready. */
+  async startWorker(
+    workerId: string,
+    options: Partial<WorkerArguments[0]> & Pick<WorkerArguments[0], 'machine'>,
+    shared?: WorkerArguments[1],
+  ): Promise<WorkerNode> {
+    await this.workers.get(workerId)?.stop();
+    const place = { workerId, host: this.#host, port: await this.portOf(workerId) };
+    const worker = await WorkerNode.start({ ...this.contacts, ...place, ...options }, shared);
+    this.workers.set(workerId, worker);
+    return worker;
+  }
+
+  /** Workers end as in a crash, since nobody is left to take over. */
+  async stopAll(): Promise<void> {
+    const workers = [...this.workers.values()];
+    this.workers.clear();
+    await Promise.all(workers.map((worker) => worker.kill()));
+    await Promise.all(this.scribes.splice(0).map((scribe) => scribe.stop()));
+  }
+
+  async close(): Promise<void> {
+    await this.stopAll();
+    process.off('exit', this.#removeDirectory);
+    this.#removeDirectory();
+  }
+
+  readonly #removeDirectory = (): void => rmSync(this.#directory, { recursive: true, force: true });
+}
