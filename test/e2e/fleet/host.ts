@@ -4,10 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Disk } from './disk.ts';
-import { SOURCES, sh, TIED } from './shell.ts';
-
-/** Jumbo frames, as in most clouds. */
-export const MTU = 9000;
+import { plugIn, unplug, SOURCES, sh, TIED } from './shell.ts';
 
 export interface HostOptions {
   readonly number: number;
@@ -42,10 +39,8 @@ export class Host {
     const { name, address } = this;
     const { number, folder, bridge, hasNode } = this.#options;
     this.#disk.mount();
-    sh(`ip netns add ${name}
-      ip link add ${name} mtu ${MTU} type veth peer name eth0 mtu ${MTU} address 02:00:00:00:00:0${number} netns ${name}
-      ip link set ${name} master ${bridge} up
-      ip -n ${name} addr add ${address}/24 dev eth0; ip -n ${name} link set eth0 up; ip -n ${name} link set lo up`);
+    plugIn(number, bridge);
+    sh(`ip -n ${name} addr add ${address}/24 dev eth0`);
     const within = ['nsenter', `--net=/run/netns/${name}`, 'unshare', '--mount', '--uts', '--pid', '--kill-child'];
     const init = ['bash', join(SOURCES, 'boot.sh'), name, this.#folder, folder, hasNode ? 'with-node' : 'without-node'];
     const child = spawn('setpriv', [...TIED, ...within, ...init], { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -79,7 +74,7 @@ export class Host {
     this.#running = null;
     outer.kill('SIGKILL');
     this.#disk.losePower();
-    sh(`ip link delete ${this.name}; ip netns delete ${this.name}`);
+    unplug(this.#options.number);
     await ended;
     await this.#disk.unmount();
   }

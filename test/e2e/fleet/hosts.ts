@@ -5,8 +5,8 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
-import { Host, MTU } from './host.ts';
-import { SOURCES, sh } from './shell.ts';
+import { Host } from './host.ts';
+import { addSwitch, MTU, SOURCES, sh } from './shell.ts';
 
 const NUMBERS = [1, 2, 3];
 
@@ -44,8 +44,8 @@ export class Hosts {
   }
 
   static async start({ delayMillis = 0 }: HostsOptions = {}): Promise<Hosts> {
-    sh(`mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; ip link set lo up
-      ip link add switch address 02:00:00:00:01:00 mtu ${MTU} up type bridge; ip addr add 10.0.0.100/24 dev switch`);
+    addSwitch();
+    sh('ip addr add 10.0.0.100/24 dev switch');
     const hosts = new Hosts(delayMillis > 0);
     try {
       hosts.#makeKeys();

@@ -1,4 +1,4 @@
-/** Running shell text, and this program again in namespaces of its own. */
+/** Shell text, namespaces for this program, and a network of hosts within them. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -27,3 +27,23 @@ export async function isolate(program: string): Promise<void> {
   const [code] = (await once(child, 'exit')) as [number | null];
   process.exit(code ?? 1);
 }
+
+/** Jumbo frames, as in most clouds. */
+export const MTU = 9000;
+
+/** Makes the bridge `switch`. This process must have called `isolate`. */
+export function addSwitch(): void {
+  sh(`mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; ip link set lo up
+    ip link add switch address 02:00:00:00:01:00 mtu ${MTU} up type bridge`);
+}
+
+/** Makes the network namespace `vm<number>`, and a cable of the same name from its `eth0` to `bridge`. */
+export function plugIn(number: number, bridge = 'switch'): void {
+  const name = `vm${number}`;
+  const hardwareAddress = `02:00:00:00:00:${number.toString(16).padStart(2, '0')}`;
+  sh(`ip netns add ${name}
+    ip link add ${name} mtu ${MTU} type veth peer name eth0 mtu ${MTU} address ${hardwareAddress} netns ${name}
+    ip link set ${name} master ${bridge} up; ip -n ${name} link set eth0 up; ip -n ${name} link set lo up`);
+}
+
+export const unplug = (number: number): void => void sh(`ip link delete vm${number}; ip netns delete vm${number}`);

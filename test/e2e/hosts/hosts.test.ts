@@ -3,6 +3,7 @@
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
 
+import { isolate } from '../fleet/shell.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missing } from '../../../src/tools/cluster/command.ts';
@@ -12,6 +13,7 @@ import { Hosts } from './hosts.ts';
 import { NAMINGS, type Naming, Network } from './network.ts';
 
 const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
+if (!skip) await isolate(import.meta.filename);
 
 async function tryAll(hosts: Hosts): Promise<void> {
   const begin = (what: string): void => console.log(`  ${what}`);
