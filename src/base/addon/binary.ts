@@ -26,7 +26,7 @@ interface DenoGlobal {
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
   // A bundle in CommonJS has no URL at all. From any other, the paths below would lead to somebody else's files.
-  if (!String(import.meta.url).includes('/src/base/addon/binary.js'))
+  if (!String(import.meta.url).includes('/base/addon/binary.js'))
     return 'a bundle cannot hold it; tell the bundler that the package `scriptorium` is external';
   // Asked first, so that Deno does not prompt the user of a mere client.
   const deno = (globalThis as DenoGlobal).Deno;
