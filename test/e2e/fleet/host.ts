@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Disk } from './disk.ts';
-import { plugIn, unplug, SOURCES, sh, TIED } from './shell.ts';
+import { plugIn, SOURCES, sh, TIED, unplug } from './shell.ts';
 
 export interface HostOptions {
   readonly number: number;

@@ -3,12 +3,12 @@
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
 
-import { isolate } from '../fleet/shell.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { budget } from '../../harness/tier.ts';
+import { isolate } from '../fleet/shell.ts';
 import { Hosts } from './hosts.ts';
 import { NAMINGS, type Naming, Network } from './network.ts';
 

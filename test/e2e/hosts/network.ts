@@ -1,9 +1,7 @@
 /** Hosts on one network, each a network namespace with an address of its own. This process must have called `isolate`. */
+
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { addSwitch, plugIn, sh, unplug } from '../fleet/shell.ts';
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { endOnSignals } from '../../../src/tools/cluster/server-process.ts';
 
 /** How the hosts are called in commands: by address, or by a name that each host looks up in its `/etc/hosts`. */
 export const NAMINGS = ['IPv4', 'IPv6', 'names'] as const;
@@ -70,7 +68,9 @@ export class Network {
   }
 
   #settle(host: HostNumber, place: HostNumber): void {
-    sh(`ip -n vm${host} addr add 10.0.0.${place}/24 dev eth0; ip -n vm${host} addr add fd00::${place}/64 dev eth0 nodad`);
+    sh(
+      `ip -n vm${host} addr add 10.0.0.${place}/24 dev eth0; ip -n vm${host} addr add fd00::${place}/64 dev eth0 nodad`,
+    );
     this.#locations.set(host, place);
     for (const known of this.#locations.keys()) {
       // Debian has the own name lead to 127.0.1.1.

@@ -14,7 +14,7 @@ async function leaderWithOneSeat(context: TestContext, options: SeatsOptions) {
   const stored: boolean[] = [];
   const info = (fields: object): void => void ('isRebuilt' in fields && stored.push(fields.isRebuilt === true));
   const { startWorker } = await seatCluster(context);
-  const worker = await startWorker(options, { ...silentLogger, info }, { snapshotLogBytes: MIB });
+  const worker = await startWorker(options, { logger: { ...silentLogger, info }, snapshotLogBytes: MIB });
   await worker.takeSnapshot();
   await sell(worker, '1A');
   const noSeat = Buffer.alloc(MIB / 2);
