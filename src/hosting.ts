@@ -3,25 +3,34 @@
  * @packageDocumentation
  */
 
-// Ports
+// The worker, and others
+
+export { workerStatus } from './net/rpc/status-queries.ts';
+export type { LogService } from './node/client/log-service.ts';
+export type { BareWorker } from './node/worker/node.ts';
+
+// Security
+
 export { followFiles, timesOf } from './base/follow-files.ts';
+export { checkHost } from './net/listen.ts';
+export { type Access, LOOPBACK_ONLY, type Security } from './net/security.ts';
+export type { CertifiedName, CertifiedRole } from './net/tls/certified-name.ts';
+export type { CertificateFiles, Chain, Credentials } from './net/tls/credentials.ts';
+
+// Ports and addresses
+
 export { addressOf, isAnyHost, isLoopback, splitAddress } from './net/address.ts';
 export { descriptorBudget } from './net/descriptor-budget.ts';
 export { freePorts } from './net/free-ports.ts';
 export { allClosed, endGently } from './net/lingering-close.ts';
 export { chooseUws, type TransportChoice } from './net/links/transport/select.ts';
 export { listenOn, type Uws } from './net/links/transport/uws-port.ts';
-export { checkHost } from './net/listen.ts';
 export { lookup } from './net/name-lookup.ts';
 export { openPort, type Port, type PortOptions } from './net/port.ts';
 export { mayBeOld, type RequestHandlers, readRequests, watchForStalls } from './net/request-reader.ts';
-export { workerStatus } from './net/rpc/status-queries.ts';
-export { type Access, LOOPBACK_ONLY, type Security } from './net/security.ts';
-export type { CertifiedName, CertifiedRole } from './net/tls/certified-name.ts';
-export type { CertificateFiles, Chain, Credentials } from './net/tls/credentials.ts';
-export type { LogService } from './node/client/log-service.ts';
+
 // The code of a state machine, as a worker bundles and loads it
+
 export { asCommonJs, bundleModule } from './node/machine/bundle.ts';
 export { type Bundle, HOST_REQUIRE, type NativePackage, type Program } from './node/machine/code.ts';
 export { loadProgram } from './node/machine/programs/load.ts';
-export type { BareWorker } from './node/worker/node.ts';

@@ -4,33 +4,20 @@
  * @packageDocumentation
  */
 
-// Time and chance, for all but the state machine
-export { onAbort } from './base/abort.ts';
-export { type Clock, idleClock, pause, setStallAwareTimeout, systemClock } from './base/clock.ts';
-// Errors and limits
-export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
-// Numbers as `status` writes them
-export { formatBytes, formatCount, formatCounted, formatSpan } from './base/format.ts';
-// For a state machine that wraps the code of others
-export { keepShape } from './base/keep-shape.ts';
 // The contracts
+
 export { type Logger, silentLogger } from './base/log.ts';
-// For a client: checks of what its callers pass
-export {
-  checkArgument,
-  nearest,
-  type OptionsCheck,
-  optionsCheck,
-  type Rule,
-  type Rules,
-  rules,
-} from './base/options.ts';
-export { PeriodicTask } from './base/periodic-task.ts';
-export { random, randomHex } from './base/random.ts';
-export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
-export type { Index, SnapshotBase, Term } from './core/types.ts';
+export type { Batch, BatchKind, Index, SnapshotBase, Swap, Term } from './core/types.ts';
 export type { PackStore } from './net/rpc/packs.ts';
+export type { WorkerStatus } from './net/status/status.ts';
+export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
+export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerContext } from './node/worker/service.ts';
+
 // What a service tells of itself
+
+export { formatBytes, formatCount, formatCounted, formatSpan } from './base/format.ts';
 export {
   counter,
   figuresOf,
@@ -45,19 +32,44 @@ export {
   type StatusTable,
   type StatusTile,
 } from './net/status/services.ts';
-export type { WorkerStatus } from './net/status/status.ts';
-export { Batcher, type BatcherOptions } from './node/client/batcher.ts';
-export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
-export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
-export type { MachineRuntime } from './node/machine/code.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
-export { Entry } from './node/machine/entry.ts';
-export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';
-export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
-export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerContext } from './node/worker/service.ts';
+
+// Errors and limits
+
+export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
+export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
+export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';
+export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
+
 // Bytes
+
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
 export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';
 export * as codec from './wire/codec.ts';
-export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';
-export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
+
+// Time and chance, for all but a state machine
+
+export { onAbort } from './base/abort.ts';
+export { type Clock, idleClock, pause, setStallAwareTimeout, systemClock } from './base/clock.ts';
+export { PeriodicTask } from './base/periodic-task.ts';
+export { random, randomHex } from './base/random.ts';
+
+// For a client: batching, and checks of what its callers pass
+
+export {
+  checkArgument,
+  nearest,
+  type OptionsCheck,
+  optionsCheck,
+  type Rule,
+  type Rules,
+  rules,
+} from './base/options.ts';
+export { Batcher, type BatcherOptions } from './node/client/batcher.ts';
+export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
+
+// For a state machine that wraps the code of others
+
+export { keepShape } from './base/keep-shape.ts';
+export type { MachineRuntime } from './node/machine/code.ts';
+export { Entry } from './node/machine/entry.ts';
+export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';

@@ -8,7 +8,11 @@ const MAX_MILLIS = 10_000;
 const SILENCE_MILLIS = 500;
 const MAX_BYTES = 1024 * 1024 * 1024;
 
-/** Send all pending data, then close the socket. The socket must allow half-open connections. */
+/**
+ * Send all pending data, then close the socket. The socket must allow half-open connections.
+ * @example endGently(socket);
+ * @throws Never.
+ */
 export function endGently(socket: Socket): void {
   if (socket.destroyed || socket.writableEnded) return;
   let dropped = 0;

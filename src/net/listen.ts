@@ -4,7 +4,11 @@ import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { addressOf, isLoopback } from './address.ts';
 import type { Security } from './security.ts';
 
-/** Throws BAD_OPTION if other machines could reach `host` without a certificate. `what` names the server. */
+/**
+ * Checks that other machines cannot reach `host` without a certificate, unless that is allowed. `what` names the server.
+ * @example checkHost('0.0.0.0', 'the mail port', worker.security);
+ * @throws BAD_OPTION if they could.
+ */
 export function checkHost(host: string, what: string, { credentials, insecure }: Security): void {
   if (credentials !== null || insecure || isLoopback(host)) return;
   const remedy =

@@ -38,7 +38,11 @@ function tick(): void {
   idleClock.setTimer(TICK_MILLIS, tick);
 }
 
-/** Must be called before a port for such clients opens, since the first of them may come during a stall. */
+/**
+ * Call this before a port opens that uses `readRequests`, since its first client may come during a stall of this process.
+ * @example watchForStalls();
+ * @throws Never.
+ */
 export function watchForStalls(): void {
   if (ranAt !== null) return;
   ranAt = idleClock.now();
@@ -62,7 +66,11 @@ export interface RequestHandlers {
   ended(): void;
 }
 
-/** `early`: what was read from the socket before. */
+/**
+ * Reads what a client sends, but not what it gave up while this process stood still. `early`: what was read from the socket before.
+ * @example readRequests(socket, [], { received: (bytes) => socket.write(bytes), ended: () => socket.end() });
+ * @throws Never.
+ */
 export function readRequests(socket: Socket, early: readonly Buffer[], { received, ended }: RequestHandlers): void {
   let withheld: Buffer[] = [];
   let withheldBytes = 0;

@@ -130,7 +130,7 @@ test('a link that is full of waiting reads still takes appends', () =>
     await client.ready({ deadlineMillis });
     const query = encodeRead({ log: 'a', from: 1, sinceMillis: 0, limit: 1, waitMillis: 600_000 });
     const reads = Promise.all(Array.from({ length: 4096 }, () => client.read(query, { deadlineMillis: 600_000 })));
-    await client.status();
+    await client.status({ deadlineMillis });
     await new NamedLogs(client, { deadlineMillis }).log('a').append(Buffer.from('woken'));
     assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));
