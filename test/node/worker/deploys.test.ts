@@ -36,7 +36,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
   await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
   const worker = {
     options: { access: place.access },
-    driver: { memberAddresses: place.scribes },
+    members: { memberAddresses: place.scribes },
   } as unknown as RunningWorker;
   assert.equal(await new HistoryOnScribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });
