@@ -2,7 +2,7 @@
  * Log entries, queries and answers of the key-value store, as bytes. Integers are little-endian. A word is `u32 length, bytes`,
  * and a list is `u32 count, items`. A command such as `SET key value` is a list of words. Replies are in the Redis protocol.
  */
-import { ByteReader, ByteWriter } from '../../service.ts';
+import { ByteReader, ByteWriter, keepShape } from '../../service.ts';
 
 /** The first byte of a log entry. */
 export const ENTRY = {
@@ -191,3 +191,4 @@ export class WordReader extends ByteReader {
     return count;
   }
 }
+keepShape(new WordReader(new Uint8Array(0)));

@@ -111,11 +111,8 @@ export abstract class BareWorker implements LogService {
   readonly #unusable = new Set<ObjectId>();
   /** @internal */
   readonly metrics = new WorkerMetrics(systemClock);
-  /**
-   * The clock for the timestamps of log entries. It never goes back.
-   * @internal
-   */
-  readonly loggedClock: LoggedClock;
+  /** The clock for the timestamps of log entries. It never goes back. */
+  readonly #loggedClock: LoggedClock;
   /** Promise of the latest restart after a crash of the state machine. Null if the worker has never restarted. */
   #restart: Promise<void> | null = null;
   #cancelRestart: () => void = () => {};
@@ -140,7 +137,7 @@ export abstract class BareWorker implements LogService {
       clock: systemClock,
       log: this.#log,
     });
-    this.loggedClock = new LoggedClock(clock, this.#log);
+    this.#loggedClock = new LoggedClock(clock, this.#log);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;
@@ -409,7 +406,7 @@ export abstract class BareWorker implements LogService {
       transport: this.#transport,
       access: this.#access,
       log: this.#log,
-      loggedClock: this.loggedClock,
+      loggedClock: this.#loggedClock,
       proposals: this.#proposals,
       settings: this.#settings,
       crashes: this.#crashes,
