@@ -6,10 +6,12 @@ set -eu
 cd "$(dirname "$0")/../.."
 mode=${1:-plain}
 [ $# -gt 0 ] && shift
+# OPTIMIZE=0 is for short runs: with sanitizers, optimizing takes most of their time.
+level=${OPTIMIZE:-1}
 case $mode in
   plain) flags="-O2" ;;
-  address) flags="-O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer" ;;
-  thread) flags="-O1 -g1 -fsanitize=thread" ;;
+  address) flags="-O$level -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer" ;;
+  thread) flags="-O$level -g1 -fsanitize=thread" ;;
   *) echo "usage: run.sh [plain|address|thread] [name…]" >&2; exit 64 ;;
 esac
 # Clang, where it is there with its runtimes, builds these in a third of the time that g++ takes.
@@ -17,7 +19,7 @@ if [ "$mode" != plain ] && echo 'int main() {}' | clang++ $flags -x c++ - -o /de
   compiler=clang++
 fi
 compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -Inative $flags"
-out=build/native-test/$mode
+out=build/native-test/$mode${flags%% *}
 mkdir -p "$out"
 # Whether an object is newer than its source and all headers.
 is_current() {

@@ -16,6 +16,7 @@ import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
@@ -27,8 +28,8 @@ const RECORD_BYTES = 4096;
 const RECORDS = 10 * Math.max(1, Math.round((GIBIBYTES * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
 const SIZE = Math.ceil((GIBIBYTES * 1024 * MIB) / LOGS / RECORDS);
 const OLD_LOG_BYTES = budget(8, 1024) * MIB;
-/** See docs/operating/log-retention.md. In small, the 16 MiB between two snapshots count less than four segments around them. */
-const LOG_BOUND_BYTES = budget(80 * MIB, 2 * DEFAULT_SNAPSHOT_LOG_BYTES);
+/** See docs/operating/log-retention.md. In small, the log between two snapshots lies in at most four segments. */
+const LOG_BOUND_BYTES = budget(64 * MIB, 2 * DEFAULT_SNAPSHOT_LOG_BYTES);
 const SETTLE_SECONDS = 120 + 60 * GIBIBYTES;
 const deadlineMillis = 120_000;
 
@@ -83,8 +84,10 @@ async function withLogs(workers: readonly string[], use: (logs: NamedLogs) => Pr
 
 /** The most that any scribe takes on its disk. */
 function scribeBytes(): number {
+  // The six free segments that a journal may keep would hide all packs of a small run.
+  const command = `du -sk ${budget('--exclude=spare-*', '')} "$0" 2>&-; true`;
   // `du` fails if a file goes while it counts.
-  const du = (directory: string): string => execFileSync('sh', ['-c', 'du -sk "$0" 2>&-; true', directory]).toString();
+  const du = (directory: string): string => execFileSync('sh', ['-c', command, directory]).toString();
   return Math.max(...cluster.scribes.map(({ directory }) => 1024 * Number.parseInt(du(directory), 10)));
 }
 
@@ -192,8 +195,9 @@ class MemoryLimit {
     await start().finally(() => writeFileSync(`${this.#home}/cgroup.procs`, `${process.pid}`));
   }
 
-  /** Once none of its processes is left. */
-  remove(): void {
+  /** A killed worker's own children outlast it for a moment. */
+  async remove(): Promise<void> {
+    await until('an empty control group', () => readFileSync(`${this.#group}/cgroup.procs`).length === 0 || undefined);
     rmdirSync(this.#group);
   }
 }
@@ -216,6 +220,6 @@ test('named logs take bounded memory, and a trim frees their space', { skip: mis
     throw error;
   } finally {
     await cluster.end();
-    for (const limit of limits) limit.remove();
+    for (const limit of limits) await limit.remove();
   }
 });

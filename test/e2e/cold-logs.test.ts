@@ -33,7 +33,7 @@ const IN_PROPORTION = [
   ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
   ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
 ];
-const SCRIBES = budget(['a'], ['a', 'b', 'c']);
+const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const recordOf = (log: number, index: number): Buffer => Buffer.alloc(RECORD_BYTES, `${log}:${index};`);
@@ -140,15 +140,12 @@ async function fill(site: Site, archive: string): Promise<void> {
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));
   const rescue = await scriptorium('unsafe-recover', '--from', cluster.scribes[0]!.directory);
-  assert.ok(rescue.code !== 0 && rescue.stderr.includes('init --from'), 'a recovery from one disk is refused');
+  assert.ok(rescue.code !== 0 && rescue.stderr.includes('init --from'), rescue.stderr);
 }
 
 async function restore(site: Site, from: string, archive: string): Promise<void> {
   const refused = await site.init('--from', from);
-  assert.ok(
-    refused.code !== 0 && refused.stderr.includes('--archive'),
-    'a restore without an archive of its own is refused',
-  );
+  assert.ok(refused.code !== 0 && refused.stderr.includes('--archive'), refused.stderr);
   const start = performance.now();
   const { code, stderr } = await site.init('--from', from, '--archive', archive);
   assert.equal(code, 0, stderr);

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missing } from '../../src/tools/cluster/command.ts';
-import { SOAK_MINUTES } from '../harness/tier.ts';
+import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
 
 const SECONDS = Math.max(1, Math.ceil((SOAK_MINUTES * 60) / 16));
@@ -16,7 +16,9 @@ test('S09 S16: no bytes lead a decoder astray', { concurrency: 1, skip: missing(
   assert.ok(targets.length >= 6);
   for (const name of targets) {
     await context.test(name, async (target) => {
-      const { passed, output, status } = await runScript('fuzz', [String(SECONDS), name]);
+      const { passed, output, status } = await runScript('fuzz', [String(SECONDS), name], {
+        OPTIMIZE: budget('0', '1'),
+      });
       assert.equal(status, 0, output);
       assert.equal(passed.length, 1, output);
       target.diagnostic(String(passed[0]));

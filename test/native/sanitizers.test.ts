@@ -27,7 +27,10 @@ for (const { mode, finds, names } of modes) {
     assert.ok(names.length > 0);
     for (const name of names) {
       await context.test(`${name}, ${mode}`, async () => {
-        const { passed, output, status } = await runScript('test', [mode, name], FEWER);
+        const { passed, output, status } = await runScript('test', [mode, name], {
+          ...FEWER,
+          OPTIMIZE: budget('0', '1'),
+        });
         assert.equal(status, 0, output);
         assert.ok(passed.length > 0, output);
       });
