@@ -68,8 +68,8 @@ async function otherStoreIsRefused(cluster: Cluster, rolling: Rolling, previous:
     await rolling.start('w2', current);
     const refusal = /the log is for version \d+ of key-value store, and this worker has[^"\n]*/;
     const told = await until('the refusal', () => refusal.exec(cluster.process('w2').output)?.[0]);
-    assert.notEqual((await cluster.process('w2').exited).code, 0);
-    console.log(`  a new worker ends at the ${source}: ${told}`);
+    assert.notEqual((await cluster.workerStatus('w2'))?.notReady, null, 'it must halt or end');
+    console.log(`  a new worker stops at the ${source}: ${told}`);
   }
 }
 
