@@ -96,10 +96,11 @@ const SETTINGS = {
 /** esbuild keeps a child process. This instance can be stopped without harm to other users of esbuild in this process. */
 function privateEsbuild(): typeof Esbuild {
   const require = createRequire(import.meta.url);
-  const path = require.resolve('esbuild');
+  // After an `fstat` of a pipe, Node.js leaves symbolic links unresolved, and a linked esbuild would not find its binary.
+  const path = realpathSync.native(require.resolve('esbuild'));
   const shared = require.cache[path];
   delete require.cache[path];
-  const own: typeof Esbuild = require('esbuild');
+  const own: typeof Esbuild = require(path);
   if (shared === undefined) delete require.cache[path];
   else require.cache[path] = shared;
   return own;
