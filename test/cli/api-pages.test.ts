@@ -25,9 +25,9 @@ import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveA
 import { serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
-import { ${namesOnlyIn(service)} } from 'scriptorium/service';
+import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
 import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
-declare const socket: import('node:net').Socket;
+declare const socket: import('node:net').Socket, engine: Engine, batcher: Batcher<string[]>;
 declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;

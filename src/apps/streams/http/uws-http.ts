@@ -1,6 +1,5 @@
 /** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`. */
 
-import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
 import { listenOn, type Uws } from '../../../hosting.ts';
 import { pause } from '../../../service.ts';
@@ -20,6 +19,10 @@ const COPIED_BYTES = 16 * 1024;
 const LINGER_MILLIS = 100;
 
 const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => [Number(code), `${code} ${text}`]));
+
+type Route = Parameters<ReturnType<Uws['App']>['any']>[1];
+type HttpResponse = Parameters<Route>[0];
+type HttpRequest = Parameters<Route>[1];
 
 class UwsResponder implements Responder {
   events!: RequestEvents;

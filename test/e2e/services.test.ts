@@ -1,0 +1,150 @@
+/** Users' services on real workers, and what the packed package needs to run a worker. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { after, before, describe, type TestContext, test } from 'node:test';
+import { Client, writeClusterFile } from '../../src/index.ts';
+import { swapMachine } from '../../src/ops/operator/control/swap.ts';
+import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
+import { figuresOf, type ServiceFactory } from '../../src/service.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { linkDependencies } from '../cli/document-programs.ts';
+import { firstLine, temporary } from '../cli/program.ts';
+import { startRig } from '../harness/cluster.ts';
+import { ROOT } from '../harness/root.ts';
+import { writeModules } from '../node/machine/modules.ts';
+import { buy, LONG, release, SAVING, text } from '../node/worker/releases.ts';
+
+const NOTHING = new Uint8Array(0);
+
+test('code that requires a service which the worker lacks neither starts nor passes a trial', async (context) => {
+  const rig = await startRig(context);
+  const needy = release(context, 2, `${SAVING.sound}, requiredServices: ['mail']`);
+  const refusal = { message: /requires the service mail, which this worker lacks/, outcome: 'not-executed' };
+  await assert.rejects(rig.startWorker('w', { machine: { module: needy } }), { ...refusal, code: 'BAD_OPTION' });
+  const machine = { module: release(context, 1) };
+  await assert.rejects(rig.startWorker('w', { machine, services: { logs: () => ({}) } }), /the name is taken/);
+
+  const beside = new URL('needy.mjs', machine.module).pathname;
+  cpSync(needy, beside);
+  const worker = await rig.startWorker('w', { machine });
+  assert.equal(await buy(worker), '1');
+  const contacts = { ...rig.contacts, workers: [worker.address] };
+  await assert.rejects(swapMachine(contacts, beside), { ...refusal, code: 'CODE_MISSING' });
+  assert.deepEqual([await buy(worker), worker.metrics.restarts], ['2', 0]);
+});
+
+test('a cache that has missed a change answers nothing stale, and `check` tells of it', async (context) => {
+  const rig = await startRig(context);
+  const report =
+    "report() { if (owed === 3) throw new Error('no report'); return { cache: owed === 4 ? now : owed }; }";
+  const module = release(context, 1, `${SAVING.sound}, requiredServices: ['cache'], ${report}`);
+  const cache: ServiceFactory = ({ barrier, readApplied }) => {
+    let cached: Uint8Array | undefined;
+    return {
+      applied(owed) {
+        if (owed === 2 && cached !== undefined) throw new Error('not emptied');
+        cached = undefined;
+      },
+      async read(query, { timeoutMillis }) {
+        await barrier(timeoutMillis);
+        cached ??= Buffer.from(`cached ${text(await readApplied(query))}`);
+        return cached;
+      },
+    };
+  };
+  const worker = await rig.startWorker('w', { machine: { module }, services: { cache } });
+  for (const fault of [/^$/, /not emptied/, /no report/, /could not be cloned/]) {
+    const owed = await buy(worker);
+    assert.equal(text(await worker.read(NOTHING, LONG)), `cached ${owed}`);
+    assert.match(worker.status().services?.cache?.findings?.[0]?.detail ?? '', fault);
+  }
+  const { findings } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
+  assert.equal(findings.find(({ code }) => code === 'failed-service')?.what, 'the service cache fails');
+  assert.equal(worker.metrics.restarts, 0);
+});
+
+/** A scribe, and a user's folder with its cluster file and what `npm pack` makes. Dependencies and binary are the checkout's. */
+async function install(context: TestContext, tarball: string) {
+  const folder = writeModules(context, { 'package.json': '{ "type": "module" }' });
+  const installed = join(folder, 'node_modules', 'scriptorium');
+  mkdirSync(installed, { recursive: true });
+  execFileSync('tar', ['-xzf', tarball, '-C', installed, '--strip-components=1']);
+  symlinkSync(join(ROOT, 'build'), join(installed, 'build'));
+  linkDependencies(folder, Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).dependencies));
+  const rig = await startRig(context);
+  await writeClusterFile(join(folder, 'cluster.json'), rig.file);
+  const runWorker = async (id: string, ...args: readonly string[]) => {
+    const child = spawn(process.execPath, args, { cwd: folder });
+    context.after(() => child.kill('SIGKILL'));
+    await firstLine(child);
+    const client = await Client.connect({ workers: [await rig.addressOf(id)] });
+    context.after(() => client.close());
+    return { child, client };
+  };
+  return { folder, dist: join(installed, 'dist'), rig, runWorker };
+}
+
+describe('the packed package', () => {
+  const packed = temporary();
+  let tarball = '';
+  before(() => {
+    execFileSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', packed.path], { cwd: ROOT });
+    tarball = join(packed.path, readdirSync(packed.path)[0]!);
+  });
+  after(() => packed.remove());
+
+  test("runs the example's service, which repeats a delivery that fails, also after a crash", async (context) => {
+    const { folder, dist, rig, runWorker } = await install(context, tarball);
+    cpSync(join(dist, 'examples', 'reminders'), folder, { recursive: true });
+    const received = new Set<string>();
+    let isDown = true;
+    const receiver = createServer(async (request, response) => {
+      if (!isDown) received.add(Object(await json(request)).text);
+      response.writeHead(isDown ? 503 : 200).end();
+    }).listen(await rig.portOf('receiver'), '127.0.0.1');
+    context.after(() => void receiver.close());
+    const args = ['worker.js', 'cluster.json', `${await rig.portOf('w')}`, `http://${await rig.addressOf('receiver')}`];
+    const first = await runWorker('w', ...args);
+    for (const [name, afterMillis] of Object.entries({ never: 1e9, now: 0, soon: 100 }))
+      await first.client.propose(Buffer.from(JSON.stringify({ text: name, afterMillis })), LONG);
+    await until('the refusal to show', async () =>
+      (await first.client.status()).services?.reminders?.findings?.find(({ detail }) => detail?.endsWith('503')),
+    );
+    first.child.kill('SIGKILL');
+    await once(first.child, 'close');
+    isDown = false;
+    const { client } = await runWorker('w', ...args);
+    await until(
+      'two to be sent',
+      async () => JSON.parse(text(await client.read(NOTHING, LONG))).length === 1 || undefined,
+    );
+    assert.deepEqual([[...received], figuresOf(await client.status(), 'reminders')], [['now', 'soon'], { pending: 1 }]);
+  });
+
+  test('runs a plain counter without the files of the applications and the archive', async (context) => {
+    const { folder, dist, rig, runWorker } = await install(context, tarball);
+    for (const part of ['apps/logs', 'apps/typed', 'apps/redis', 'apps/resp', 'apps/kv', 'ops/archive'])
+      rmSync(join(dist, 'src', part), { recursive: true });
+    const counter = release(context, 1);
+    writeFileSync(
+      join(folder, 'own.js'),
+      `import { startWorker } from 'scriptorium';
+      await startWorker('cluster.json', { port: ${await rig.portOf('a')}, machine: { module: new URL('${counter}') } });
+      console.log('started');`,
+    );
+    const command = [join(dist, 'src/cli/main.js'), 'worker', '--cluster', 'cluster.json', '--id', 'b'];
+    const flags = ['--listen', await rig.addressOf('b'), '--admin', '127.0.0.1:0', '--machine', counter.pathname];
+    for (const [earlier, [id, args]] of Object.entries({ a: ['own.js'], b: [...command, ...flags] }).entries()) {
+      const { child, client } = await runWorker(id, ...args);
+      await client.propose(NOTHING, LONG);
+      assert.equal(text(await client.read(NOTHING, LONG)), `${earlier + 1}`);
+      assert.deepEqual((await client.status()).services, {}, 'nothing has failed to load');
+      child.kill('SIGKILL');
+    }
+  });
+});
