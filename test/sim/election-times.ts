@@ -57,8 +57,7 @@ const adaptTo =
 function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
   const world = new World(seed, cores, null, adaptTo(manner));
   const { schedule, network } = world;
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+  world.startAll();
   const until = (millis: number, done: () => boolean): void => {
     const end = schedule.now + millis;
     while (schedule.runNext(end) && !done());

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
-import { reportFailure } from './report.ts';
+import { checkSeeds } from './report.ts';
 import { runSeed } from './run.ts';
 
 /** A life takes as long as two dozen of the usual seeds: most of them are for a soak. */
@@ -18,12 +18,10 @@ test(`P10 P22 P24: ${LONG_RUNS} long runs, ${CLUSTER_DAYS} cluster-days, keep ev
   let millis = 0;
   let elections = 0;
   const before = process.cpuUsage();
-  for (let seed = 1; seed <= LONG_RUNS; seed++) {
-    const result = runSeed(seed, realCores, 'long');
-    if (result.violation !== null) assert.fail(reportFailure(result, realCores));
+  for (const result of checkSeeds(LONG_RUNS, 'long')) {
     millis += result.simulatedMillis;
     elections += result.elections;
-    if (seed % 50 === 0) assert.equal(runSeed(seed, realCores, 'long').fingerprint, result.fingerprint);
+    if (result.seed % 50 === 0) assert.equal(runSeed(result.seed, realCores, 'long').fingerprint, result.fingerprint);
   }
   const { user, system } = process.cpuUsage(before);
   const days = millis / 86_400_000;

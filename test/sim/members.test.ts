@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
-import { reportFailure } from './report.ts';
+import { checkSeeds, timesReached } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
 const HISTORIES = budget(100, 300);
@@ -17,11 +17,7 @@ describe('membership', () => {
   const total = (of: (result: RunResult) => number): number => results.reduce((sum, result) => sum + of(result), 0);
 
   test(`P21 P27 P28 P29: ${HISTORIES} histories of changing members keep every invariant`, () => {
-    for (let seed = 1; seed <= HISTORIES; seed++) {
-      const result = runSeed(seed, realCores, 'members');
-      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
-      results.push(result);
-    }
+    results.push(...checkSeeds(HISTORIES, 'members'));
   });
 
   test('the histories are not idle: members changed in every way, and leaders crashed while they did', () => {
@@ -29,13 +25,10 @@ describe('membership', () => {
       assert.ok(total(({ changes }) => changes.get(kind) ?? 0) > HISTORIES / 2, `too few of ${kind}`);
     }
     assert.ok(total(({ changes }) => changes.get('quorums') ?? 0) > HISTORIES / 5, 'too few of quorums');
-    assert.ok(
-      total(({ reached }) => reached.get('change refused') ?? 0) > HISTORIES / 20,
-      'unsafe numbers were refused',
-    );
+    assert.ok(timesReached(results, 'change refused') > HISTORIES / 20, 'unsafe numbers were refused');
     assert.ok(total(({ faults }) => faults.get('crash-in-change') ?? 0) > HISTORIES, 'leaders crashed');
     for (const branch of ['disk lost', 'vote storage', 'change unknown', 'scribe fetches']) {
-      assert.ok(total(({ reached }) => reached.get(branch) ?? 0) > HISTORIES / 10, `never reached: ${branch}`);
+      assert.ok(timesReached(results, branch) > HISTORIES / 10, `never reached: ${branch}`);
     }
     assert.ok(total(({ executed }) => executed) > 50 * HISTORIES, 'clients were served');
   });

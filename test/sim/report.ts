@@ -1,6 +1,7 @@
 /** What a failing seed prints: enough to understand it, and the command that repeats it with as few faults as it takes. */
-import type { Cores } from './cores.ts';
-import { type RunResult, replaySeed, runSeed } from './run.ts';
+
+import { type Cores, realCores } from './cores.ts';
+import { type RunKind, type RunResult, replaySeed, runSeed } from './run.ts';
 import { LEGEND } from './trace.ts';
 
 /** Runs spent on one failure. */
@@ -44,3 +45,15 @@ export function reportFailure(failed: RunResult, cores: Cores, limit = 60): stri
     `keep: { "seed": ${seed}, "kind": "${kind}", "leftOut": [${numbers}], "found": "${violation?.invariant}" } in test/seeds/kept.json`,
   ].join('\n');
 }
+
+/** Runs seeds 1 to `seeds`. Fails with the report of the first that breaks an invariant. */
+export const checkSeeds = (seeds: number, kind?: RunKind): RunResult[] =>
+  Array.from({ length: seeds }, (_, at) => {
+    const result = runSeed(at + 1, realCores, kind);
+    if (result.violation !== null) throw new Error(reportFailure(result, realCores));
+    return result;
+  });
+
+/** How often the runs took a branch, in all. */
+export const timesReached = (results: readonly RunResult[], branch: string): number =>
+  results.reduce((sum, { reached }) => sum + (reached.get(branch) ?? 0), 0);

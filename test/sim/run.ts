@@ -96,8 +96,7 @@ class Run {
 
   all(): void {
     const { world } = this;
-    for (const site of world.scribes) world.startScribe(site);
-    for (const site of world.workers) world.startWorker(site);
+    world.startAll();
     const clients = new Clients(world);
     const faults = new Faults(world);
     const { changeMillis } = world.plan;

@@ -30,6 +30,14 @@ export function playScene<Outcome>(
   }
 }
 
+/** Plays seeds 1 to `seeds` and returns their outcomes. Fails with the last events of the first that breaks an invariant. */
+export const outcomesOf = <Outcome>(seeds: number, play: (seed: number) => Scene<Outcome>): Outcome[] =>
+  Array.from({ length: seeds }, (_, at) => {
+    const { violation, outcome, lines } = play(at + 1);
+    if (violation !== null) throw new Error(`seed ${at + 1}: ${violation.message}\n${lines.join('\n')}`);
+    return outcome as Outcome;
+  });
+
 /** Lets time pass until `done`, or for so long. Returns whether it is done. */
 export function pass({ schedule }: World, millis: number, done: () => boolean = () => false): boolean {
   const until = schedule.now + millis;

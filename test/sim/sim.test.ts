@@ -11,7 +11,7 @@ import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { STAGES } from './faults.ts';
 import { FAULT_KINDS } from './plan.ts';
-import { reportFailure } from './report.ts';
+import { checkSeeds, reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
 const SEEDS = budget(200, 2400);
@@ -44,11 +44,7 @@ describe('simulator', () => {
   const results: RunResult[] = [];
 
   test(`P06 P13 P23 P30 P32 P34 S23 S27 S44 S45: ${SEEDS} seeds keep every invariant`, () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realCores);
-      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
-      results.push(result);
-    }
+    results.push(...checkSeeds(SEEDS));
   });
 
   test('the seeds are not idle: every kind of fault happened, leaders changed, clients were served', (context) => {

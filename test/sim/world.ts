@@ -96,6 +96,11 @@ export class World {
     return this.cores.newDisk?.(image, this.tree, scribeId, storageUuid) ?? new Disk(image);
   }
 
+  startAll(): void {
+    for (const site of this.scribes) this.startScribe(site);
+    for (const site of this.workers) this.startWorker(site);
+  }
+
   startScribe(site: ScribeSite): void {
     if (site.gone) return;
     if (site.disk.opens) site.process ??= new ScribeHost(this, site);

@@ -35,8 +35,7 @@ const quiet =
 
 function started(seed: number, cores: Cores, adapt: (plan: Plan) => Plan): World {
   const world = new World(seed, cores, null, adapt);
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+  world.startAll();
   demand(
     pass(world, GIVE_UP_MILLIS, () => world.leader?.core.canPropose === true),
     'no-leader-after-heal',

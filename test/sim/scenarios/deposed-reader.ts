@@ -4,7 +4,7 @@
  * they promised arrives late. What the old leader still reads must be current: the check is `stale-read`.
  */
 import type { Cores } from '../cores.ts';
-import { calm, playScene, type Scene } from '../scene.ts';
+import { calm, pass, playScene, type Scene } from '../scene.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import type { World } from '../world.ts';
 
@@ -31,19 +31,14 @@ export const runDeposedReader = (seed: number, cores: Cores, way: Way): Scene<Re
   playScene(seed, cores, adapt, (world) => play(world, way));
 
 function play(world: World, way: Way): Reads | null {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
-  const pass = (millis: number): void => {
-    const until = world.schedule.now + millis;
-    while (world.schedule.runNext(until));
-  };
-  pass(1500);
+  world.startAll();
+  pass(world, 1500);
   const old = world.leader;
   if (old === null) return null;
-  strand(world, old, way, pass);
+  strand(world, old, way);
   let onLease = 0;
   let writesBeside = 0;
-  for (const end = world.schedule.now + 2 * LEASE_MILLIS; world.schedule.now < end; pass(1)) {
+  for (const end = world.schedule.now + 2 * LEASE_MILLIS; world.schedule.now < end; pass(world, 1)) {
     old.read(
       world.operations.begin('read', ({ outcome }) => {
         if (outcome === 'executed' && old.core.role === 'leader') onLease++;
@@ -58,13 +53,13 @@ function play(world: World, way: Way): Reads | null {
     );
   }
   world.network.healAll();
-  pass(1500);
+  pass(world, 1500);
   world.operations.judge(world.rules.ghost.nodes);
   return { onLease, writesBeside };
 }
 
 /** No route between it and anybody from here on. */
-function strand(world: World, old: WorkerHost, way: Way, pass: (millis: number) => void): void {
+function strand(world: World, old: WorkerHost, way: Way): void {
   const scribes = world.scribes.map(({ scribeId }) => scribeId);
   const workers = world.workers.map(({ workerId }) => workerId).filter((site) => site !== old.site);
   const cut = (sites: readonly string[]): void => {
@@ -85,7 +80,7 @@ function strand(world: World, old: WorkerHost, way: Way, pass: (millis: number) 
     case 'scribes-restart':
       // The other worker misses the leader already and asks again and again, in vain.
       cut(workers);
-      pass(world.random.integer(400, 600));
+      pass(world, world.random.integer(400, 600));
       cut(scribes);
       for (const site of world.scribes) {
         site.process?.crash(false);
@@ -94,12 +89,12 @@ function strand(world: World, old: WorkerHost, way: Way, pass: (millis: number) 
       break;
     case 'answers-late':
       for (const site of scribes) world.network.cut(site, old.site);
-      pass(world.plan.worker.heartbeatMillis + 5);
+      pass(world, world.plan.worker.heartbeatMillis + 5);
       for (const site of scribes) world.network.cut(old.site, site);
       cut(workers);
-      pass(LATE_MILLIS - world.plan.worker.heartbeatMillis);
+      pass(world, LATE_MILLIS - world.plan.worker.heartbeatMillis);
       for (const site of scribes) world.network.heal(site, old.site);
-      pass(3);
+      pass(world, 3);
       cut(scribes);
       closeLinks();
       break;

@@ -7,7 +7,7 @@ import { MAX_CATCH_UP_READS } from '../../../src/core/limits.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
 import { loadPatched } from '../mutants/patched-core.ts';
-import { calm, pass, playScene, type Scene } from '../scene.ts';
+import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
@@ -67,14 +67,9 @@ function play(world: World): Arrival {
 }
 
 function medianOf(cores: Cores): number {
-  const times = Array.from({ length: SEEDS }, (_, at) => {
-    const { violation, outcome, lines } = arriveFarBehind(at + 1, cores);
-    assert.equal(violation, null, `seed ${at + 1}: ${violation?.message}\n${lines.join('\n')}`);
-    if (outcome === null) throw new Error('it has no outcome');
-    assert.ok(outcome.reads > 50, `${outcome.reads} reads are not far`);
-    return outcome.millis;
-  });
-  return median(times)!;
+  const arrivals = outcomesOf(SEEDS, (seed) => arriveFarBehind(seed, cores));
+  for (const { reads } of arrivals) assert.ok(reads > 50, `${reads} reads are not far`);
+  return median(arrivals.map(({ millis }) => millis))!;
 }
 
 test(`P15: over links with latency a worker far behind arrives about ${MAX_CATCH_UP_READS} times sooner than by one read at a time`, async () => {

@@ -6,7 +6,7 @@ import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
 import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
-import { calm, pass, playScene, type Scene } from '../scene.ts';
+import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import type { World } from '../world.ts';
 
 const SEEDS = budget(6, 30);
@@ -14,22 +14,14 @@ const SEEDS = budget(6, 30);
 const adapt = calm({ workers: 3, clients: 2 }, { electionTimeoutMaxMillis: 300 });
 const GIVE_UP_MILLIS = 20_000;
 
-interface Recovery {
-  /** Until somebody led again. */
-  readonly millis: number;
-  /** Done in the second after that. */
-  readonly executed: number;
-}
-
 /**
  * A worker that has gone wrong tells some scribes that it leads, in terms as far ahead as they believe, and further. Then all workers are
- * started again, so that none knows any term. Somebody must be elected all the same (P26, N20).
+ * started again, so that none knows any term. Somebody must be elected all the same (P26, N20). The outcome: operations done since.
  */
-const runFarTerms = (seed: number, cores: Cores): Scene<Recovery | null> => playScene(seed, cores, adapt, play);
+const runFarTerms = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
-function play(world: World): Recovery | null {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+function play(world: World): number {
+  world.startAll();
   pass(world, 1500);
   const clients = new Clients(world);
   for (let claims = world.random.integer(1, 7); claims > 0; claims--) {
@@ -41,15 +33,13 @@ function play(world: World): Recovery | null {
     world.stopWorker(site, false);
     world.startWorker(site);
   }
-  const from = world.schedule.now;
   const before = world.operations.executed.length;
   pass(world, GIVE_UP_MILLIS, () => world.operations.executed.length > before);
-  const millis = world.schedule.now - from;
   pass(world, 1000);
   clients.stop();
   pass(world, 1500);
   world.operations.judge(world.rules.ghost.nodes);
-  return { millis, executed: world.operations.executed.length - before };
+  return world.operations.executed.length - before;
 }
 
 /** One scribe hears of a leader that nobody has elected. */
@@ -77,9 +67,6 @@ function claim({ random, scribes, network, leader }: World): void {
 }
 
 test(`P26 N20: in ${SEEDS} seeds somebody is elected after a worker has claimed terms far ahead`, () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const { violation, outcome, lines } = runFarTerms(seed, realCores);
-    assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
-    assert.ok(outcome !== null && outcome.executed > 0, `seed ${seed}: nobody was served\n${lines.join('\n')}`);
-  }
+  const served = outcomesOf(SEEDS, (seed) => runFarTerms(seed, realCores));
+  assert.ok(Math.min(...served) > 0, `operations by seed: ${served}`);
 });

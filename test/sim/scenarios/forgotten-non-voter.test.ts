@@ -4,16 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
+import { outcomesOf } from '../scene.ts';
 import { runForgottenNonVoter } from './forgotten-non-voter.ts';
 
 const SEEDS = budget(10, 100);
 
 test(`P21 R26: in ${SEEDS} seeds a leader that was deposed calls nobody a non-voter`, () => {
-  let meetings = 0;
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const { violation, outcome, lines } = runForgottenNonVoter(seed, realCores);
-    assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
-    if (outcome === true) meetings++;
-  }
+  const meetings = outcomesOf(SEEDS, (seed) => runForgottenNonVoter(seed, realCores)).filter((met) => met).length;
   assert.ok(meetings > SEEDS / 2, `they met only ${meetings} times`);
 });

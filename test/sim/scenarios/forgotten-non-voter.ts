@@ -17,8 +17,7 @@ const adapt = calm({ workers: 2, clients: 2 }, { electionTimeoutMaxMillis: 600 }
 export const runForgottenNonVoter = (seed: number, cores: Cores): Scene<boolean> => playScene(seed, cores, adapt, play);
 
 function play(world: World): boolean {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+  world.startAll();
   const clients = new Clients(world);
   const pass = (millis: number, done = (): boolean => false): boolean => {
     for (const end = world.schedule.now + millis; world.schedule.now < end && !done(); ) {

@@ -3,20 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
-import { realCores } from '../cores.ts';
-import { reportFailure } from '../report.ts';
-import { runSeed } from '../run.ts';
+import { checkSeeds } from '../report.ts';
 
 const SEEDS = budget(10, 100);
 
 describe('an entry that no disk can read', () => {
   test(`R31 S11: ${SEEDS} clusters halt at it, answer nothing that rests on it, and repair all copies from one`, () => {
-    const repaired: number[] = [];
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realCores, 'halt');
-      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
-      repaired.push(result.reached.get('damage repaired') ?? 0);
-    }
+    const repaired = checkSeeds(SEEDS, 'halt').map(({ reached }) => reached.get('damage repaired') ?? 0);
     // A single scribe has its copy back and needs no other.
     assert.ok(repaired.filter((copies) => copies > 0).length > SEEDS / 2, `${repaired}`);
   });

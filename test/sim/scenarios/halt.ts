@@ -45,8 +45,7 @@ export class Halt {
     const isFoundLate = this.#random.chance(0.5);
     if (isFoundLate) for (const site of world.scribes) world.startScribe(site);
     for (const site of this.#holders) site.disk.image.corrupt.add(this.#node);
-    for (const site of world.scribes) world.startScribe(site);
-    for (const site of world.workers) world.startWorker(site);
+    world.startAll();
   }
 
   /** Whether every worker has come to the entry and said that it cannot go on. Violated when anybody goes past it. */

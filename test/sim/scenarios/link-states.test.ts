@@ -1,9 +1,10 @@
 /** Every way in which the links between two workers and three scribes can be cut. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { type Cores, realCores } from '../cores.ts';
+import { realCores } from '../cores.ts';
 import type { Plan } from '../plan.ts';
-import { demand, Violation } from '../violation.ts';
+import { pass } from '../scene.ts';
+import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
 // Two workers and three scribes with any of the twelve directions between them cut, for ever: 4,096 states of the
@@ -42,33 +43,12 @@ function hasQuorum(state: number): boolean {
 }
 
 /** `running`: the links are cut while a leader leads, instead of before anybody starts. Returns the milliseconds it took. */
-function runLinkState(
-  state: number,
-  running: boolean,
-  cores: Cores,
-): { readonly violation: Violation | null; readonly millis: number } {
-  const world = new World(state + 1, cores, null, adapt);
-  try {
-    return { violation: null, millis: play(world, state, running) };
-  } catch (error) {
-    if (!(error instanceof Violation)) throw error;
-    return { violation: error, millis: 0 };
-  }
-}
-
-function play(world: World, state: number, running: boolean): number {
+function play(state: number, running: boolean): number {
+  const world = new World(state + 1, realCores, null, adapt);
   const { schedule } = world;
-  const pass = (until: number, done: () => boolean): boolean => {
-    while (schedule.runNext(until)) if (done()) return true;
-    return false;
-  };
-  const start = (): void => {
-    for (const site of world.scribes) world.startScribe(site);
-    for (const site of world.workers) world.startWorker(site);
-  };
   if (running) {
-    start();
-    pass(1000, () => false);
+    world.startAll();
+    pass(world, 1000);
   }
   for (const [worker, { workerId }] of world.workers.entries()) {
     for (const [scribe, { scribeId }] of world.scribes.entries()) {
@@ -76,7 +56,7 @@ function play(world: World, state: number, running: boolean): number {
       if (!isOpen(state, worker, scribe, 1)) world.network.cut(scribeId, workerId);
     }
   }
-  if (!running) start();
+  if (!running) world.startAll();
   const from = schedule.now;
   let committed = false;
   const ask = (): void => {
@@ -89,7 +69,7 @@ function play(world: World, state: number, running: boolean): number {
   ask();
   const within = TIMEOUTS * world.plan.worker.electionTimeoutMaxMillis;
   demand(
-    pass(from + within, () => committed),
+    pass(world, within, () => committed),
     'no-leader-over-these-links',
     () => `state ${state.toString(2).padStart(12, '0')}, ${running ? 'cut under a leader' : 'cut from the start'}`,
   );
@@ -102,10 +82,7 @@ describe('link states', () => {
     test(`P07 P08: of ${LINK_STATES} ways to cut links ${when}, all that leave a worker a quorum have a leader`, (context) => {
       const millis: number[] = [];
       for (let state = 0; state < LINK_STATES; state++) {
-        if (!hasQuorum(state)) continue;
-        const result = runLinkState(state, running, realCores);
-        assert.equal(result.violation, null, result.violation?.message);
-        millis.push(result.millis);
+        if (hasQuorum(state)) millis.push(play(state, running));
       }
       millis.sort((left, right) => left - right);
       context.diagnostic(

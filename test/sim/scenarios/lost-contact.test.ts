@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
-import { calm, pass, playScene, type Scene } from '../scene.ts';
+import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import type { World } from '../world.ts';
 
 const SEEDS = budget(6, 50);
@@ -33,8 +33,7 @@ interface Contact {
 const runLostContact = (seed: number, cores: Cores): Scene<Contact | null> => playScene(seed, cores, adapt, play);
 
 function play(world: World): Contact | null {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+  world.startAll();
   pass(world, 1500);
   const leader = world.leader;
   if (leader === null) return null;
@@ -62,9 +61,8 @@ function play(world: World): Contact | null {
 }
 
 test(`R8 P07: in ${SEEDS} seeds a leader leads on in its term when contact returns`, () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const { violation, outcome, lines } = runLostContact(seed, realCores);
-    assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
+  for (const [at, outcome] of outcomesOf(SEEDS, (seed) => runLostContact(seed, realCores)).entries()) {
+    const seed = at + 1;
     assert.ok(outcome?.suspended === true && outcome.resumed, `seed ${seed}: ${JSON.stringify(outcome)}`);
     assert.ok(outcome.millis <= MAX_MILLIS, `seed ${seed}: ${outcome.millis} ms`);
     assert.ok(outcome.executed > 0, `seed ${seed}: nobody was served`);

@@ -6,7 +6,7 @@
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
 import type { Mutant } from '../mutants/mutant.ts';
-import { calm, playScene, type Scene } from '../scene.ts';
+import { calm, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
@@ -27,13 +27,8 @@ const adapt = calm({ workers: 3, clients: 2, thinkMillis: 20, scribeTimeoutMilli
 export const runPauses = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
-  const pass = (millis: number): void => {
-    const end = world.schedule.now + millis;
-    while (world.schedule.runNext(end));
-  };
-  pass(3 * TIMEOUT_MILLIS);
+  world.startAll();
+  pass(world, 3 * TIMEOUT_MILLIS);
   const leader = world.leader;
   demand(leader !== null, 'no-leader-in-quiet', () => 'three election time-outs');
   const { term } = leader.core;
@@ -42,18 +37,18 @@ function play(world: World): number {
   for (let pause = 0; pause < PAUSES; pause++) {
     leader.pause();
     const millis = world.random.integer(500, LONGEST_PAUSE_MILLIS);
-    pass(millis / 2);
+    pass(world, millis / 2);
     const site = world.random.pick(learners);
     world.stopWorker(site, false);
     world.startWorker(site);
-    pass(millis / 2);
+    pass(world, millis / 2);
     leader.resume();
-    pass(2 * HEARTBEAT_MILLIS);
+    pass(world, 2 * HEARTBEAT_MILLIS);
     const leads = world.leader === leader && leader.core.term === term;
     demand(leads, 'leader-lost-in-pause', () => `${leader.site} of term ${term} after a pause of ${millis} ms`);
   }
   clients.stop();
-  pass(TIMEOUT_MILLIS);
+  pass(world, TIMEOUT_MILLIS);
   world.operations.judge(world.rules.ghost.nodes);
   return world.operations.executed.length;
 }

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import { Sessions } from '../../../src/node/machine/sessions.ts';
 import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
-import { reportFailure } from '../report.ts';
+import { checkSeeds, timesReached } from '../report.ts';
 import { runSeed } from '../run.ts';
 
 const SEEDS = budget(8, 60);
@@ -27,12 +27,7 @@ function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string 
 
 describe('calls that are sent again', () => {
   test(`C01: in ${SEEDS} seeds each is applied once and answered alike`, () => {
-    let answered = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realCores, 'repeats');
-      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
-      answered += result.reached.get('call is answered twice') ?? 0;
-    }
+    const answered = timesReached(checkSeeds(SEEDS, 'repeats'), 'call is answered twice');
     assert.ok(answered > SEEDS / 2, `${answered} seeds had such calls`);
   });
 

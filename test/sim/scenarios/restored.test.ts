@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
+import { outcomesOf } from '../scene.ts';
 import { runRestored, VARIANTS, type Way } from './restored.ts';
 
 const SEEDS = budget(8, 100);
@@ -15,11 +16,6 @@ const WHAT: Record<Way, string> = {
 
 for (const way of VARIANTS)
   test(`S40 R31: in ${SEEDS} seeds ${WHAT[way]}`, () => {
-    let losing = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const { violation, outcome, lines } = runRestored(seed, realCores, way);
-      assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
-      if (outcome !== null && outcome > 0) losing++;
-    }
+    const losing = outcomesOf(SEEDS, (seed) => runRestored(seed, realCores, way)).filter((lost) => lost > 0).length;
     assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
   });

@@ -8,7 +8,7 @@ import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
 import { idOf, type LogNode } from '../log-tree.ts';
 import type { Mutant } from '../mutants/mutant.ts';
-import { calm, playScene, type Scene } from '../scene.ts';
+import { calm, pass, playScene, type Scene } from '../scene.ts';
 import type { ScribeSite } from '../scribe-host.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -54,7 +54,7 @@ class Restored {
     // In every other seed what is lost was written in a term that the copies never saw.
     if (world.random.chance(0.5)) this.#restartWorkers();
     this.#serve();
-    this.#pass(world.random.integer(30, 200));
+    pass(this.#world, world.random.integer(30, 200));
     this.#rests(); // what is committed is known to everybody, and on every disk
     this.#newest = world.rules.ghost.tip;
     const lost = this.#newest.lastIndex - copied;
@@ -88,11 +88,11 @@ class Restored {
   #halts(): void {
     const { random, scribes, workers, operations } = this.#world;
     for (let restarts = 0; ; restarts++) {
-      const isTold = this.#pass(TIMEOUT_MILLIS, () => this.#isHalted());
+      const isTold = pass(this.#world, TIMEOUT_MILLIS, () => this.#isHalted());
       demand(isTold, 'missing-not-told', () => `${idOf(this.#newest).index} was committed`);
-      this.#pass(100); // what was committed before is still applied, and answered
+      pass(this.#world, 100); // what was committed before is still applied, and answered
       const before = operations.executed.length;
-      this.#pass(500);
+      pass(this.#world, 500);
       const executed = operations.executed.length - before;
       demand(executed === 0, 'executed-while-missing', () => `${executed} operations`);
       this.#keepsWhatIsKnown();
@@ -165,7 +165,7 @@ class Restored {
     const { operations } = this.#world;
     this.#clients ??= new Clients(this.#world);
     const before = operations.executed.length;
-    const isServed = this.#pass(TIMEOUT_MILLIS, () => operations.executed.length > before + 5);
+    const isServed = pass(this.#world, TIMEOUT_MILLIS, () => operations.executed.length > before + 5);
     demand(isServed, 'no-write-after-heal', () => `${operations.executed.length - before} operations`);
   }
 
@@ -173,13 +173,7 @@ class Restored {
   #rests(): void {
     this.#clients?.stop();
     this.#clients = null;
-    this.#pass(1500);
-  }
-
-  #pass(millis: number, done = (): boolean => false): boolean {
-    const end = this.#world.schedule.now + millis;
-    while (!done() && this.#world.schedule.runNext(end));
-    return done();
+    pass(this.#world, 1500);
   }
 }
 

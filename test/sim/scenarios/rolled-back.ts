@@ -5,7 +5,7 @@
  */
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
-import { calm, playScene, type Scene } from '../scene.ts';
+import { calm, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
@@ -15,45 +15,40 @@ const adapt = calm({ workers: 1, clients: 6, thinkMillis: 3 });
 export const runRolledBack = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {
-  for (const site of world.scribes) world.startScribe(site);
-  for (const site of world.workers) world.startWorker(site);
+  world.startAll();
   const clients = new Clients(world);
-  const pass = (millis: number): void => {
-    const until = world.schedule.now + millis;
-    while (world.schedule.runNext(until));
-  };
-  pass(1500);
+  pass(world, 1500);
   const leader = world.leader;
   const [old, near, far] = world.scribes;
   if (leader === null || old === undefined || near === undefined || far === undefined) return 0;
   const { term } = leader.core;
   const goBack = old.disk.image.copy();
-  pass(world.random.integer(5, 60));
+  pass(world, world.random.integer(5, 60));
   // What the leader appends from here on only the one scribe holds, which acknowledges it and then forgets.
   const cuts = [near, far].flatMap(({ scribeId }) => [
     [leader.site, scribeId] as const,
     [scribeId, leader.site] as const,
   ]);
   for (const [from, to] of cuts) world.network.cut(from, to);
-  pass(20);
+  pass(world, 20);
   const promised = old.disk.image.tip?.lastIndex ?? 0;
   old.process?.crash(false);
   goBack();
   world.rules.ghost.forget(old.storageUuid);
   world.trace(() => `${old.scribeId} is put back on an old copy of its disk`);
   world.startScribe(old);
-  pass(70);
+  pass(world, 70);
   for (const [from, to] of cuts) if (from === near.scribeId || to === near.scribeId) world.network.heal(from, to);
-  pass(60);
+  pass(world, 60);
   world.network.healAll();
-  pass(300);
+  pass(world, 300);
   const lost = promised - (old.disk.image.tip?.lastIndex ?? 0);
   const steady = leader.core.role === 'leader' && leader.core.term === term;
   demand(steady, 'leader-changes-after-heal', () => `${leader.site} is ${leader.core.role} of ${leader.core.term}`);
   const told = leader.alarms.some((alarm) => alarm.kind === 'disk-went-back' && alarm.storageUuid === old.storageUuid);
   demand(told || lost <= 0, 'rolled-back-disk-unnoticed', () => `${old.scribeId} lost ${lost} entries`);
   clients.stop();
-  pass(1500);
+  pass(world, 1500);
   world.operations.judge(world.rules.ghost.nodes);
   return lost;
 }
