@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { before, describe, test } from 'node:test';
 import * as hosting from '../../src/hosting.ts';
 import * as main from '../../src/index.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { compile, programsIn, runProgram } from './document-programs.ts';
-import { temporary } from './program.ts';
 
 const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
 
@@ -35,11 +35,8 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 
 /** And those of typed state machines, in which `cluster` is one for a test. */
 const GIVEN_TYPED = `
-import { after } from 'node:test';
 import { Client } from 'scriptorium';
-import { defineMachine, isRefusal, machineClient, Refusal } from 'scriptorium/machine';
-import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
-import { z } from 'zod';
+import { type TestCluster } from 'scriptorium/testing';
 import seats, { default as machine, default as version2 } from './seats.js';
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
@@ -59,10 +56,9 @@ function docstringExamples(ofTyped: boolean): string {
 const promised = (program: string): string[] => [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);
 
 describe('the API pages', { timeout: 120_000 }, () => {
-  const folder = temporary();
+  const folder = temporaryDirectory();
   const blocksOf = (page: string): string[] => programsIn(`docs/reference/api/${page}.md`);
   const programs = Object.fromEntries(PAGES.map((page) => [page, blocksOf(page).join('\n')]));
-  after(() => folder.remove());
 
   before(async () => {
     const others = {
@@ -71,13 +67,13 @@ describe('the API pages', { timeout: 120_000 }, () => {
       examples: GIVEN + docstringExamples(false),
       'typed-examples': GIVEN_TYPED + docstringExamples(true),
     };
-    await compile(folder.path, await reservePortBlock(), { ...programs, ...others });
+    await compile(folder, await reservePortBlock(), { ...programs, ...others });
   });
 
   for (const page of PAGES)
     test(`${page}.md prints what it says`, async () => {
       const lines = promised(programs[page]!);
       assert.ok(lines.length > 0);
-      assert.deepEqual((await runProgram(folder.path, page)).trimEnd().split('\n'), lines);
+      assert.deepEqual((await runProgram(folder, page)).trimEnd().split('\n'), lines);
     });
 });

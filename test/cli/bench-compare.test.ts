@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
-import { run, temporary } from './program.ts';
+import { run } from './program.ts';
 
-const folder = temporary();
-after(() => folder.remove());
+const folder = temporaryDirectory();
 
 const reportOf = (name: string, millis: number): string => {
-  const path = join(folder.path, name);
+  const path = join(folder, name);
   const seconds = Array.from({ length: 12 }, (_, second) => millis + (second % 3) / 10);
   writeFileSync(path, JSON.stringify(madeUpRun({ outstanding: 64, callsPerSecond: 100, millis: seconds })));
   return path;

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
-import { run, temporary } from './program.ts';
+import { describe, test } from 'node:test';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { run } from './program.ts';
 
 describe('certificates', () => {
-  const folder = temporary();
-  after(() => folder.remove());
-  const cluster = join(folder.path, 'cluster');
+  const folder = temporaryDirectory();
+  const cluster = join(folder, 'cluster');
   const file = join(cluster, 'cluster.json');
   const certificate = async (...args: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await run('certificate', ...args, '--cluster', file);
@@ -22,9 +22,9 @@ describe('certificates', () => {
     for (const directory of [join(cluster, 'a', 'tls'), join(cluster, 'tls')])
       assert.deepEqual(readdirSync(directory).sort(), ['ca.crt', 'revoked', 'tls.crt', 'tls.key']);
 
-    const open = await run('init', '--dir', join(folder.path, 'open'), ...scribes, '--insecure');
+    const open = await run('init', '--dir', join(folder, 'open'), ...scribes, '--insecure');
     assert.match(open.stderr, /no certificates: .*--insecure/);
-    assert.equal(existsSync(join(folder.path, 'open', 'ca')), false);
+    assert.equal(existsSync(join(folder, 'open', 'ca')), false);
   });
 
   test('a client gets one, which is withdrawn in the directory of every server', async () => {

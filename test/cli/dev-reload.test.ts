@@ -8,7 +8,8 @@ import { createInterface } from 'node:readline';
 import { after, before, describe, test } from 'node:test';
 import { Client } from '../../src/index.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { firstLine, start, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { firstLine, start } from './program.ts';
 
 const TAKEN = /serves as it is saved/;
 
@@ -26,8 +27,8 @@ const counter = (labelFrom: string, onRestore = ''): string => `
 const label = (text: string): string => `export const label = '${text}';`;
 
 describe('dev with a state machine that is edited', { timeout: 120_000 }, () => {
-  const folder = temporary();
-  const at = (name: string): string => join(folder.path, name);
+  const folder = temporaryDirectory();
+  const at = (name: string): string => join(folder, name);
   let basePort: number;
   let dev: ChildProcess;
   let notes: AsyncIterator<string[]>;
@@ -67,7 +68,6 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
   });
   after(async () => {
     await stopDev();
-    folder.remove();
   });
 
   test('takes an imported file that is saved by rename', async () => {

@@ -14,7 +14,8 @@ import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { firstLine, run, start, startWith, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { firstLine, run, start, startWith } from './program.ts';
 
 interface Ready {
   readonly ready: true;
@@ -47,11 +48,11 @@ const appendOne = async (client: Client, text: string): Promise<void> => {
 
 describe('by hand', { timeout: 60_000 }, () => {
   test('scribes and a worker started with flags alone find each other', async () => {
-    const folder = temporary();
+    const folder = temporaryDirectory();
     const port = await reservePortBlock();
     const ids = ['a', 'b', 'c'];
     const addresses = ids.map((_, position) => `127.0.0.1:${port + position}`);
-    const cluster = join(folder.path, 'cluster');
+    const cluster = join(folder, 'cluster');
     const running: ChildProcess[] = [];
     const serve = async (...args: string[]): Promise<Record<string, unknown>> => {
       const child = start(...args, '--json');
@@ -89,14 +90,13 @@ describe('by hand', { timeout: 60_000 }, () => {
           return ended;
         }),
       );
-      folder.remove();
     }
   });
 });
 
 describe('dev', { timeout: 120_000 }, () => {
-  const folder = temporary();
-  const directory = join(folder.path, 'data');
+  const folder = temporaryDirectory();
+  const directory = join(folder, 'data');
   const file = join(directory, 'cluster.json');
   let basePort = 0;
   let dev: ChildProcess;
@@ -116,7 +116,6 @@ describe('dev', { timeout: 120_000 }, () => {
   after(async () => {
     dev.kill('SIGKILL');
     await allGone(pidsOf(ready));
-    folder.remove();
   });
 
   test('tells in one line what runs where', () => {
@@ -164,7 +163,7 @@ describe('dev', { timeout: 120_000 }, () => {
   });
 
   test('a port that is taken ends a second cluster with 4, and nothing of it is left running', async () => {
-    const { code, stderr } = await run('dev', '--dir', join(folder.path, 'second'), '--base-port', String(basePort));
+    const { code, stderr } = await run('dev', '--dir', join(folder, 'second'), '--base-port', String(basePort));
     assert.equal(code, 4);
     assert.match(stderr, /^scriptorium: PORT_IN_USE: [abc]: [^\n]+\n$/);
   });
@@ -206,7 +205,7 @@ describe('dev', { timeout: 120_000 }, () => {
   });
 
   test('bench drives it through a worker that does not lead, writes its report and leaves no key behind', async () => {
-    const path = join(folder.path, 'report.json');
+    const path = join(folder, 'report.json');
     const { leader } = await status();
     const workers = ready.workers.find(({ id }) => id !== leader)!.client;
     const { code, stderr } = await run(
@@ -258,14 +257,13 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
     ['snapshot', takeSnapshot],
   ] as const)
     test(`is refused by its ${evidence}; the variables of \`worker\` do not reach its workers`, async (context) => {
-      const folder = temporary();
-      context.after(() => folder.remove());
+      const folder = temporaryDirectory();
       const port = String(await reservePortBlock());
-      const flags = ['--dir', folder.path, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
+      const flags = ['--dir', folder, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
       const first = startWith({ SCRIPTORIUM_WORKER_ENGINE: 'absent' }, 'dev', ...flags);
       context.after(() => first.kill('SIGKILL'));
       await firstLine(first);
-      await leave(folder.path);
+      await leave(folder);
       first.kill('SIGTERM');
       await once(first, 'close');
       const second = start('dev', ...flags, '--machine', 'scriptorium/logs');

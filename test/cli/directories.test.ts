@@ -5,14 +5,15 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { certified, newAuthority } from '../net/tls/certified.ts';
-import { firstLine, run, start, temporary } from './program.ts';
+import { firstLine, run, start } from './program.ts';
 
 describe('directories', () => {
-  const folder = temporary();
-  const cluster = join(folder.path, 'cluster');
+  const folder = temporaryDirectory();
+  const cluster = join(folder, 'cluster');
   let port = 0;
   const scribes = (): string[] => ['--scribe', `a=127.0.0.1:${port}`, '--scribe', `b=127.0.0.1:${port + 1}`];
 
@@ -20,7 +21,6 @@ describe('directories', () => {
     port = await reservePortBlock();
     assert.equal((await run('init', '--dir', cluster, ...scribes())).code, 0);
   });
-  after(() => folder.remove());
 
   /** Every file below a directory with its content, to show that nothing was touched. */
   const contents = (directory: string): readonly string[] =>
@@ -43,8 +43,8 @@ describe('directories', () => {
   });
 
   test('probe-disk measures every mode and leaves the directory as it was', async () => {
-    const before = contents(folder.path);
-    const { stdout, code } = await run('probe-disk', '--json', '--writes', '10', '--dir', folder.path);
+    const before = contents(folder);
+    const { stdout, code } = await run('probe-disk', '--json', '--writes', '10', '--dir', folder);
     assert.equal(code, 0);
     const { rows } = JSON.parse(stdout);
     const working = rows.filter((row: { failure: string | null }) => row.failure === null);
@@ -53,7 +53,7 @@ describe('directories', () => {
       assert.ok(working.some((row: { writeMode: string }) => row.writeMode === mode));
     for (const row of working)
       assert.ok(row.p50Micros > 0 && row.p99Micros >= row.p50Micros && row.writesPerSecond > 0);
-    assert.deepEqual(contents(folder.path), before);
+    assert.deepEqual(contents(folder), before);
   });
 
   test('init never formats over a cluster', async () => {
@@ -65,16 +65,16 @@ describe('directories', () => {
   });
 
   test('init never formats over a directory with anything in it', async () => {
-    mkdirSync(join(folder.path, 'used', 'a'), { recursive: true });
-    writeFileSync(join(folder.path, 'used', 'a', 'thesis.txt'), 'two years');
-    const { code, stderr } = await run('init', '--dir', join(folder.path, 'used'), ...scribes());
+    mkdirSync(join(folder, 'used', 'a'), { recursive: true });
+    writeFileSync(join(folder, 'used', 'a', 'thesis.txt'), 'two years');
+    const { code, stderr } = await run('init', '--dir', join(folder, 'used'), ...scribes());
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]*used\/a[^\n]*\n$/);
-    assert.deepEqual(readdirSync(join(folder.path, 'used', 'a')), ['thesis.txt']);
+    assert.deepEqual(readdirSync(join(folder, 'used', 'a')), ['thesis.txt']);
   });
 
   test('init that fails in the middle leaves blank directories, and can be repeated', async () => {
-    const directory = join(folder.path, 'half');
+    const directory = join(folder, 'half');
     mkdirSync(join(directory, 'b'), { recursive: true });
     writeFileSync(join(directory, 'b', 'thesis.txt'), 'two years');
     const { code, stderr } = await run('init', '--dir', directory, ...scribes());
@@ -85,7 +85,7 @@ describe('directories', () => {
   });
 
   test('init --only makes the same scribe on another host, beside a certificate that is there already', async () => {
-    const elsewhere = join(folder.path, 'elsewhere');
+    const elsewhere = join(folder, 'elsewhere');
     const file = join(cluster, 'cluster.json');
     const { clusterId } = JSON.parse(readFileSync(file, 'utf8')) as { clusterId: string };
     cpSync(await certified(await newAuthority(), { clusterId, role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
@@ -97,15 +97,15 @@ describe('directories', () => {
     assert.equal(await uuid(elsewhere), await uuid(join(cluster, 'b')));
     assert.equal((await run('verify', '--dir', elsewhere)).code, 0);
     assert.deepEqual(readdirSync(join(elsewhere, 'tls')), ['ca.crt', 'tls.crt', 'tls.key']);
-    const { code, stderr } = await run('init', '--cluster', file, '--only', 'z', '--dir', join(folder.path, 'z'));
+    const { code, stderr } = await run('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
     assert.equal(code, 2);
     assert.match(stderr, /scribe z is not in the cluster file; it has a, b/);
   });
 
   test('a directory that is no journal is refused with 3', async () => {
-    mkdirSync(join(folder.path, 'empty'));
+    mkdirSync(join(folder, 'empty'));
     for (const args of [['scribe', '--listen', `127.0.0.1:${port}`], ['inspect'], ['verify']]) {
-      const { code, stderr } = await run(...args, '--dir', join(folder.path, 'empty'));
+      const { code, stderr } = await run(...args, '--dir', join(folder, 'empty'));
       assert.equal(code, 3, args[0]);
       assert.match(stderr, /^scriptorium: NOT_FORMATTED: [^\n]*empty[^\n]*\n$/);
     }
@@ -164,7 +164,7 @@ describe('directories', () => {
   });
 
   test('S08 O08: a flipped bit is found by verify, which names file and offset, with the verdict of the engine', async () => {
-    const damaged = join(folder.path, 'damaged');
+    const damaged = join(folder, 'damaged');
     cpSync(join(cluster, 'b'), damaged, { recursive: true });
     const name = readdirSync(damaged).find((entry) => entry.endsWith('.log'))!;
     const whole = readFileSync(join(damaged, name));

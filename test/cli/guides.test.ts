@@ -4,14 +4,15 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { commandsIn, compile, programsIn, runProgram, runShell, startShell } from './document-programs.ts';
-import { firstLine, start, temporary } from './program.ts';
+import { firstLine, start } from './program.ts';
 
-const folder = temporary();
+const folder = temporaryDirectory();
 const [counter = '', ...counterClients] = programsIn('docs/guides/state-machine.md');
 const PROGRAMS = {
   'embedded-journal': programsIn('docs/guides/embedded-journal.md').join('\n'),
@@ -24,13 +25,12 @@ let basePort = 0;
 before(async () => {
   basePort = await reservePortBlock();
   const guides = Object.entries(PROGRAMS).map(([name, program]) => [`${name}-guide`, program]);
-  await compile(folder.path, basePort, { counter, ...Object.fromEntries(guides) });
+  await compile(folder, basePort, { counter, ...Object.fromEntries(guides) });
 });
-after(() => folder.remove());
 
 async function printsWhatItPromises(name: keyof typeof PROGRAMS): Promise<void> {
   const promised = [...PROGRAMS[name].matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line);
-  assert.deepEqual((await runProgram(folder.path, `${name}-guide`)).trimEnd().split('\n'), promised);
+  assert.deepEqual((await runProgram(folder, `${name}-guide`)).trimEnd().split('\n'), promised);
 }
 
 test('embedded-journal.md does what it says', () => printsWhatItPromises('embedded-journal'));
@@ -38,10 +38,10 @@ test('embedded-journal.md does what it says', () => printsWhatItPromises('embedd
 for (const [name, directory, machine] of [
   ['consumer-groups', 'jobs', 'scriptorium/logs'],
   ['named-logs', 'logs', 'scriptorium/logs'],
-  ['state-machine', 'counter', join(folder.path, 'counter.js')],
+  ['state-machine', 'counter', join(folder, 'counter.js')],
 ] as const)
   test(`${name}.md does what it says`, { timeout: 120_000 }, async () => {
-    const flags = ['--dir', join(folder.path, directory), '--base-port', String(basePort), '--scribe-count', '1'];
+    const flags = ['--dir', join(folder, directory), '--base-port', String(basePort), '--scribe-count', '1'];
     const dev = start('dev', ...flags, '--machine', machine);
     try {
       await firstLine(dev);
@@ -54,34 +54,34 @@ for (const [name, directory, machine] of [
 
 test('the guide to backups brings back what was there, and not what came later', { timeout: 120_000 }, async () => {
   const port = await reservePortBlock();
-  const data = join(folder.path, 'data');
+  const data = join(folder, 'data');
   const [verify = '', fromArchive = '', again = '', , takeAndExport = '', restore = ''] = commandsIn(
     'docs/guides/back-up-and-restore.md',
     port,
   );
-  const flags = ['--scribe-count', '1', '--worker-count', '1', '--archive', join(folder.path, 'archive')];
+  const flags = ['--scribe-count', '1', '--worker-count', '1', '--archive', join(folder, 'archive')];
   const dev = start('dev', '--dir', data, '--base-port', String(port), ...flags);
   try {
     await firstLine(dev);
     const redis = await RedisClient.connect(`127.0.0.1:${port + 21}`);
     assert.equal(await redis.call('SET', 'greeting', 'hello'), 'OK');
-    await runShell(folder.path, takeAndExport);
+    await runShell(folder, takeAndExport);
     assert.equal(await redis.call('SET', 'greeting', 'too late'), 'OK');
     redis.close();
     await until('the archive', () =>
-      runShell(folder.path, verify).then(
+      runShell(folder, verify).then(
         () => true,
         () => undefined,
       ),
     );
-    await runShell(folder.path, fromArchive);
-    rmSync(join(folder.path, 'restored'), { recursive: true });
-    await runShell(folder.path, restore);
+    await runShell(folder, fromArchive);
+    rmSync(join(folder, 'restored'), { recursive: true });
+    await runShell(folder, restore);
   } finally {
     dev.kill('SIGTERM');
     await once(dev, 'close');
   }
-  const restored = startShell(folder.path, again);
+  const restored = startShell(folder, again);
   try {
     await firstLine(restored);
     const redis = await RedisClient.connect(`127.0.0.1:${port + 45}`);

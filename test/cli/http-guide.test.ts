@@ -11,30 +11,28 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { linkPackage, walkThrough } from './document-programs.ts';
-import { firstLine, run, start, temporary } from './program.ts';
+import { firstLine, run, start } from './program.ts';
 
-const folder = temporary();
+const folder = temporaryDirectory();
 let basePort = 0;
 let dev: ChildProcess;
 
 before(async () => {
   basePort = await reservePortBlock();
-  const flags = ['--dir', join(folder.path, 'data'), '--base-port', String(basePort), '--scribe-count', '1'];
+  const flags = ['--dir', join(folder, 'data'), '--base-port', String(basePort), '--scribe-count', '1'];
   dev = start('dev', ...flags, '--worker-count', '1', '--machine', 'scriptorium/logs');
   await firstLine(dev);
 });
 after(async () => {
   dev.kill('SIGTERM');
   await once(dev, 'close');
-  folder.remove();
 });
 
 test('curl and Python print what the guide says', { skip: missing('curl') }, async () => {
-  linkPackage(folder.path);
-  await walkThrough('docs/guides/http-streams.md', folder.path, basePort, (script) =>
-    script.replace(/^.* dev .*&$/m, ''),
-  );
+  linkPackage(folder);
+  await walkThrough('docs/guides/http-streams.md', folder, basePort, (script) => script.replace(/^.* dev .*&$/m, ''));
 });
 
 test(
@@ -73,10 +71,10 @@ test(
 );
 
 test('`dev --http-tokens` lets in only those who have a token', async (context) => {
-  const file = join(folder.path, 'tokens.json');
+  const file = join(folder, 'tokens.json');
   const token = (await run('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
   const port = await reservePortBlock();
-  const flags = ['--dir', join(folder.path, 'guarded'), '--base-port', String(port), '--http-tokens', file];
+  const flags = ['--dir', join(folder, 'guarded'), '--base-port', String(port), '--http-tokens', file];
   assert.match((await run('dev', ...flags)).stderr, /it needs --machine scriptorium\/logs/);
   const guarded = start('dev', ...flags, '--scribe-count', '1', '--worker-count', '1', '--machine', 'scriptorium/logs');
   const closed = once(guarded, 'close');

@@ -2,33 +2,33 @@
 
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
-import { after, before, describe, test } from 'node:test';
+import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { interrupted, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { interrupted } from './program.ts';
 
 describe('told to stop', () => {
-  const folder = temporary();
+  const folder = temporaryDirectory();
   const ports: string[] = [];
   before(async () => {
     ports.push('--base-port', String(await reservePortBlock()));
   });
-  after(() => folder.remove());
 
-  const bench = ['bench', '--dir', folder.path, '--seconds', '60', '--allow-buffered'];
+  const bench = ['bench', '--dir', folder, '--seconds', '60', '--allow-buffered'];
 
   test('bench reports what it has measured, and removes its cluster', async () => {
     const { code, stdout } = await interrupted(/^1\/60 s /, ...bench, ...ports);
     assert.equal(code, 1);
     assert.match(stdout, /^1 at a time +[\d,]+ .*[\d.]+ [µm]?s/m);
     assert.doesNotMatch(stdout, /^512 at once/m);
-    assert.deepEqual(readdirSync(folder.path), []);
+    assert.deepEqual(readdirSync(folder), []);
   });
 
   test('bench reports nothing before it measures', async () => {
     const { code, stdout, stderr } = await interrupted(/^bench 1\/2: /, ...bench, ...ports);
     assert.match(stderr, /^scriptorium: ABORTED: told to stop/m);
     assert.deepEqual([code, stdout], [1, '']);
-    assert.deepEqual(readdirSync(folder.path), []);
+    assert.deepEqual(readdirSync(folder), []);
   });
 
   test('demo removes its cluster, and claims nothing', async () => {

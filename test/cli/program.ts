@@ -1,8 +1,6 @@
 /** Runs the `scriptorium` command as a process, the way a shell does. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
@@ -71,10 +69,4 @@ export async function firstLine(child: ChildProcess): Promise<string> {
   });
   const [line] = await Promise.race([once(lines, 'line'), ended]);
   return line;
-}
-
-/** A directory of its own in the temporary one, removed by `remove`. */
-export function temporary(): { readonly path: string; remove(): void } {
-  const path = mkdtempSync(join(tmpdir(), 'scriptorium-cli-'));
-  return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
 }

@@ -13,12 +13,13 @@ import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { type LocalCluster, startLocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { Acknowledgements } from '../../src/tools/load/readback.ts';
 import { keyValueWorkload } from '../../src/tools/load/workload.ts';
-import { run, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { run } from './program.ts';
 
 const ENTRIES = 200;
 
 describe('reading the log back', { timeout: 120_000 }, () => {
-  const folder = temporary();
+  const folder = temporaryDirectory();
   const command = keyValueWorkload(32);
   let cluster: LocalCluster;
   /** Index of each sequence. */
@@ -37,7 +38,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
 
   before(async () => {
     cluster = await startLocalCluster({
-      directory: join(folder.path, 'data'),
+      directory: join(folder, 'data'),
       basePort: await reservePortBlock(),
       scribes: 3,
       workers: 1,
@@ -51,7 +52,6 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   });
   after(async () => {
     await cluster.stop();
-    folder.remove();
   });
 
   test('finds every acknowledged entry', async () => {

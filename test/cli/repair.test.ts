@@ -4,7 +4,8 @@ import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSyn
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
-import { freshJournal, makeBatch, TestJournal, temporaryDirectory } from '../storage/temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
 import { run } from './program.ts';
 
 const BATCHES = 5;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { temporaryDirectory } from '../storage/temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { run } from './program.ts';
 
 const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');

@@ -1,13 +1,13 @@
 /** Where settings come from and what is refused, each refusal naming the place to correct. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { lease } from '../../src/cli/options/lease-option.ts';
 import { addresses, choice, identifier, integer, scribeList, toggle } from '../../src/cli/options/options.ts';
 import { dashed, resolveSettings, variable } from '../../src/cli/options/settings.ts';
 import { MAX_LEASE_MILLIS, MIN_LEASE_MILLIS, workerTiming } from '../../src/core/timing.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 const options = {
   basePort: integer({ description: 'First port.', defaultValue: 7000, minimum: 1, maximum: 65_535, unit: 'port' }),
@@ -18,8 +18,7 @@ const options = {
   transport: choice({ description: 'Transport.', defaultValue: 'auto', choices: ['auto', 'ws'] }),
 };
 
-const folder = mkdtempSync(join(tmpdir(), 'scriptorium-settings-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory();
 let files = 0;
 const file = (text: string): string => {
   files += 1;

@@ -3,22 +3,22 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { ANYBODY, askStatus } from '../../src/net/rpc/status-queries.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Overrides } from '../../src/tools/tune/running-subject.ts';
-import { interrupted, run, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { interrupted, run } from './program.ts';
 
 describe('tune', () => {
-  const folder = temporary();
-  after(() => folder.remove());
-  const common = ['tune', '--dir', folder.path, '--allow-buffered'];
+  const folder = temporaryDirectory();
+  const common = ['tune', '--dir', folder, '--allow-buffered'];
 
   test('prints loads, a choice with its reasons and what to paste, and removes its cluster', async () => {
-    const files = ['tune.html', 'tune.json'].map((name) => join(folder.path, name));
+    const files = ['tune.html', 'tune.json'].map((name) => join(folder, name));
     const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
     const { code, stdout, stderr } = await run(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
     assert.equal(code, 0, stderr);
@@ -36,17 +36,17 @@ describe('tune', () => {
     assert.ok(report.points.some((point: object) => isDeepStrictEqual(point, report.choice.point)));
     assert.ok(report.settings.length > 0);
     assert.match(readFileSync(files[0]!, 'utf8'), /<li>Best here: /);
-    assert.deepEqual(readdirSync(folder.path), ['tune.html', 'tune.json']);
+    assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 
   test('tells what it knows by then if it is told to stop', async () => {
-    const file = join(folder.path, 'tune.json');
+    const file = join(folder, 'tune.json');
     const later = /round 1: (?!1 in flight, 1 per call)/; // the first load is measured by then
     const { code, stdout } = await interrupted(later, ...common, '--seconds', '60', '--journal', '--out', file);
     assert.equal(code, 1);
     assert.match(stdout, /^The measurement ended before everything was tried\./m);
     assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ entr(?:y|ies) each\./m);
-    assert.deepEqual(readdirSync(folder.path), ['tune.html', 'tune.json']);
+    assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 });
 

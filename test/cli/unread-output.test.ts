@@ -10,7 +10,8 @@ import { LineOutput } from '../../src/base/line-output.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { environment } from '../../src/tools/cluster/server-process.ts';
-import { PROGRAM, run, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { PROGRAM, run } from './program.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
 
@@ -35,9 +36,9 @@ function fill(descriptor: number): void {
 const machine = join(import.meta.dirname, 'talkative-machine.js');
 
 async function serveWith(output: 'pipe' | number): Promise<void> {
-  const folder = temporary();
+  const folder = temporaryDirectory();
   const port = await reservePortBlock();
-  const directory = join(folder.path, 'cluster');
+  const directory = join(folder, 'cluster');
   const listen = `127.0.0.1:${port + 20}`;
   await run('init', '--dir', directory, '--scribe', `a=127.0.0.1:${port}`);
   const stdio: SpawnOptions['stdio'] = ['ignore', output, output, 'ipc'];
@@ -63,7 +64,6 @@ async function serveWith(output: 'pipe' | number): Promise<void> {
   } finally {
     worker.kill('SIGKILL');
     scribe.kill('SIGKILL');
-    folder.remove();
   }
 }
 
@@ -76,19 +76,18 @@ test('standard output and error on a full disk cost lines, not the server (O06)'
 test('a socket that nobody reads costs lines, not the server (O06)', { timeout: 60_000 }, () => serveWith('pipe'));
 
 test('a pipe that is full costs lines, not the server (O06)', { timeout: 60_000 }, async () => {
-  const folder = temporary();
-  const { path, descriptor } = makePipe(folder.path, 'full');
+  const folder = temporaryDirectory();
+  const { path, descriptor } = makePipe(folder, 'full');
   fill(descriptor);
   const blocking = openSync(path, 'w');
   await serveWith(blocking);
   closeSync(blocking);
   closeSync(descriptor);
-  folder.remove();
 });
 
 test('what waited for a reader arrives whole, and how much was dropped is told', { timeout: 10_000 }, async () => {
-  const folder = temporary();
-  const { descriptor } = makePipe(folder.path, 'slow');
+  const folder = temporaryDirectory();
+  const { descriptor } = makePipe(folder, 'slow');
   const output = new LineOutput(descriptor);
   const resumed = new Promise<number>((resolve) => {
     output.onResumed = resolve;
@@ -96,7 +95,7 @@ test('what waited for a reader arrives whole, and how much was dropped is told',
   const line = `${'.'.repeat(1023)}\n`;
   for (let count = 0; count < 3000; count += 1) output.write(line);
   let text = '';
-  const reader = createReadStream(join(folder.path, 'slow'), { encoding: 'utf8' });
+  const reader = createReadStream(join(folder, 'slow'), { encoding: 'utf8' });
   reader.on('data', (part) => {
     text += part;
   });
@@ -106,5 +105,4 @@ test('what waited for a reader arrives whole, and how much was dropped is told',
   assert.equal(text, line.repeat(3000 - dropped));
   reader.destroy();
   closeSync(descriptor);
-  folder.remove();
 });

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { loadCommands } from '../../src/cli/commands/index.ts';
 import { parseCommandLine } from '../../src/cli/program.ts';
-import { run, temporary } from './program.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { run } from './program.ts';
 
 const commands = await loadCommands();
 
@@ -17,8 +18,7 @@ async function runHere(...args: readonly string[]): Promise<string> {
 }
 
 describe('usage', () => {
-  const folder = temporary();
-  after(() => folder.remove());
+  const folder = temporaryDirectory();
 
   test('--version, and --help with the commands in groups, end with 0', async () => {
     assert.match(await runHere('--version'), /^\d+\.\d+\.\d+$/);
@@ -40,7 +40,7 @@ describe('usage', () => {
   });
 
   test('a refusal is one line, and ends with 2: a disk to measure that is not there', async () => {
-    const { code, stdout, stderr } = await run('bench', '--dir', join(folder.path, 'none'));
+    const { code, stdout, stderr } = await run('bench', '--dir', join(folder, 'none'));
     assert.match(
       stderr,
       /^scriptorium: BAD_OPTION: cannot make .*none\/scriptorium-…: the directory it is to be in does not exist\n$/,
@@ -164,25 +164,18 @@ describe('usage', () => {
   ];
   for (const [name, args, message] of wrong)
     test(`refuses ${name}`, async () => {
-      const error = await runHere(...args.map((word) => word.replace('DIR', folder.path))).catch((thrown) => thrown);
+      const error = await runHere(...args.map((word) => word.replace('DIR', folder))).catch((thrown) => thrown);
       assert.ok(isScriptoriumError(error), String(error));
       assert.match(error.message, message);
       assert.equal(error.code, 'BAD_OPTION');
-      assert.equal(existsSync(join(folder.path, 'none')), false);
+      assert.equal(existsSync(join(folder, 'none')), false);
     });
 
   test('--print-config says where each setting comes from and does nothing', async () => {
-    const { code, stdout } = await run(
-      'dev',
-      '--worker-count',
-      '3',
-      '--print-config',
-      '--dir',
-      join(folder.path, 'none'),
-    );
+    const { code, stdout } = await run('dev', '--worker-count', '3', '--print-config', '--dir', join(folder, 'none'));
     assert.equal(code, 0);
     assert.match(stdout, /^worker-count = 3 {2}# flag$/m);
     assert.match(stdout, /^transport = "auto" {2}# default$/m);
-    assert.equal(existsSync(join(folder.path, 'none')), false);
+    assert.equal(existsSync(join(folder, 'none')), false);
   });
 });

@@ -6,14 +6,13 @@ import { MAX_LEASE_MILLIS, scribeTiming, type WorkerTiming, workerTiming } from 
 import { createCluster, formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
 import { Journal } from '../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../src/storage/journal-types.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 const FORMAT = { allowBuffered: true };
 
-test('R10: a scribe of a new cluster has promised nothing; one that knew a leader the most, whatever its option says now', async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const directory = join(scratch.path, 'a');
+test('R10: a scribe of a new cluster has promised nothing; one that knew a leader the most, whatever its option says now', async () => {
+  const scratch = temporaryDirectory();
+  const directory = join(scratch, 'a');
   const cluster = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
   await formatScribe(cluster, 'a', directory, FORMAT);
   const journal = await Journal.open({ directory, ...FORMAT, onDurable: () => {}, onFailure: assert.ifError });

@@ -14,7 +14,7 @@ import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { temporaryDirectory } from '../storage/temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, withEngine } from './engine/servers.ts';
 
 const SMALL = { scribes: 1, workers: 1 };

@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { archiveFigures } from '../../src/ops/archive/service/status.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
 async function succeeds(...words: readonly string[]): Promise<string> {
@@ -18,9 +18,8 @@ async function succeeds(...words: readonly string[]): Promise<string> {
   return stdout;
 }
 
-test('the log decides where the archive is, and nothing is uploaded without its key', async (context) => {
-  const { path, remove } = scratchDirectory();
-  context.after(remove);
+test('the log decides where the archive is, and nothing is uploaded without its key', async () => {
+  const path = temporaryDirectory();
   const at = (name: string): string => join(path, name);
   for (const name of ['key', 'other-key']) await succeeds('archive', 'key', at(name));
   const workerFlags = ['--archive', at('first'), '--archive-key', at('key')];
@@ -61,9 +60,8 @@ test('the log decides where the archive is, and nothing is uploaded without its 
   });
 });
 
-test('the log and the snapshots of a Redis engine are archived', NEEDS_REDIS, async (context) => {
-  const { path, remove } = scratchDirectory();
-  context.after(remove);
+test('the log and the snapshots of a Redis engine are archived', NEEDS_REDIS, async () => {
+  const path = temporaryDirectory();
   await withCluster(withEngine({ scribes: 1, workerFlags: ['--archive', path] }), async (cluster) => {
     const { leader } = await roles(cluster);
     const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');

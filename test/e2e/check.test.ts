@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
@@ -19,6 +19,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { connect } from './certificate-steps.ts';
 
 const SECRET = 'a-password-that-nobody-must-see';
@@ -73,8 +74,7 @@ class Planted {
   /** Puts each scribe on a disk with a fault: `a` on memory, `b` on a small one, `c` on one that can hang. */
   async disks(): Promise<{ readonly small: LoopDisk; readonly lazy: LazyDisk }> {
     const { cluster } = this;
-    const memory = mkdtempSync('/dev/shm/scriptorium-check-');
-    this.undoing(() => rmSync(memory, { recursive: true }));
+    const memory = temporaryDirectory('/dev/shm');
     const small = LoopDisk.create(join(cluster.directory, 'small'), DISK_MEBIBYTES);
     this.undoing(() => small.remove());
     const lazy = await LazyDisk.mount(join(cluster.directory, 'lazy'), join(cluster.directory, 'synced'));

@@ -14,10 +14,10 @@ import { archiveFigures } from '../../src/ops/archive/service/status.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
@@ -161,13 +161,12 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
 
 for (const store of budget(['folder'], ['folder', 'minio'])) {
   const skip = noLoopDisks() || (store === 'minio' && noS3Server(store));
-  test(`logs that outgrow the disks are read and restored from ${store}`, { skip }, async (context) => {
-    const scratch = scratchDirectory();
-    context.after(() => scratch.remove());
+  test(`logs that outgrow the disks are read and restored from ${store}`, { skip }, async () => {
+    const scratch = temporaryDirectory();
     await using server = store === 'minio' ? await startS3Server('minio') : null;
     if (server !== null) useEndpoint(server.endpoint);
-    const archiveAt = (name: string): string => (server === null ? join(scratch.path, name) : `s3://${BUCKET}/${name}`);
-    await onSmallDisks(join(scratch.path, 'first'), (site) => fill(site, archiveAt('old')));
-    await onSmallDisks(join(scratch.path, 'second'), (site) => restore(site, archiveAt('old'), archiveAt('new')));
+    const archiveAt = (name: string): string => (server === null ? join(scratch, name) : `s3://${BUCKET}/${name}`);
+    await onSmallDisks(join(scratch, 'first'), (site) => fill(site, archiveAt('old')));
+    await onSmallDisks(join(scratch, 'second'), (site) => restore(site, archiveAt('old'), archiveAt('new')));
   });
 }

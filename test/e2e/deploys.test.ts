@@ -22,7 +22,7 @@ const refusalOf = (worker: WorkerNode): Promise<string> =>
 test('rolling deploys under load fail no call, and a replay contradicts no answer', async (context) => {
   const cluster = await startCluster(context, { scribes: 3 });
   const prices = [1, 1000];
-  const releases = prices.map((price) => release(context, price));
+  const releases = prices.map((price) => release(price));
   const workers = [await cluster.start(0, releases[0]!), await cluster.start(1, releases[0]!)];
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const answers: { index: number; owed: number }[] = [];
@@ -58,15 +58,15 @@ test('rolling deploys under load fail no call, and a replay contradicts no answe
   const expected = Array.from({ length: DEPLOYS + 1 }, (_, deploy) => prices[deploy % 2]);
   assert.deepEqual(periods, expected, 'each answer follows from the one before, and each deploy happened at one entry');
   for (const worker of workers) await worker.stop();
-  const rebuilt = await cluster.start(2, release(context, 7));
+  const rebuilt = await cluster.start(2, release(7));
   assert.equal(Number(text(await rebuilt.read(NOTHING, LONG))), answers.at(-1)?.owed);
   context.diagnostic(`${answers.length} calls during ${DEPLOYS} deploys`);
 });
 
 test('code that does not restore its own snapshot is refused, and the old code serves', async (context) => {
   const cluster = await startCluster(context);
-  await buy(await cluster.start(0, release(context, 10)));
-  const worker = await cluster.start(0, release(context, 1, SAVING.lossy));
+  await buy(await cluster.start(0, release(10)));
+  const worker = await cluster.start(0, release(1, SAVING.lossy));
   assert.match(await refusalOf(worker), /restored from its own snapshot, it has another `digest`.*nothing has changed/);
   assert.equal(await buy(worker), '20');
 });
@@ -74,14 +74,14 @@ test('code that does not restore its own snapshot is refused, and the old code s
 for (const saving of ['none', 'lossy'] as const)
   test(`old code whose snapshot is ${saving} is replaced only by a replay with the same answers`, async (context) => {
     const cluster = await startCluster(context);
-    await buy(await cluster.start(0, release(context, 10, SAVING[saving])));
-    const other = release(context, 1);
+    await buy(await cluster.start(0, release(10, SAVING[saving])));
+    const other = release(1);
     let worker = await cluster.start(0, other);
     assert.match(await refusalOf(worker), /cannot pass on its state.*swap --replay/);
     await assert.rejects(swapMachine(cluster.contacts, fileURLToPath(other), true), { outcome: 'not-executed' });
     assert.equal(await buy(worker), '20');
 
-    const corrected = release(context, 10);
+    const corrected = release(10);
     worker = await cluster.start(0, corrected);
     await worker.read(NOTHING, LONG);
     await swapMachine(cluster.contacts, fileURLToPath(corrected), true);
@@ -92,10 +92,10 @@ for (const saving of ['none', 'lossy'] as const)
 
 test('a swap outlasts the command lines from before it, until they have caught up', async (context) => {
   const cluster = await startCluster(context);
-  const first = release(context, 10);
+  const first = release(10);
   await buy(await cluster.start(0, first));
   const second = new URL('till-2.mjs', first);
-  copyFileSync(release(context, 10, `${SAVING.sound}, release: 2`), second);
+  copyFileSync(release(10, `${SAVING.sound}, release: 2`), second);
   await swapMachine(cluster.contacts, fileURLToPath(second));
   const restarted = await cluster.start(0, first);
   assert.equal(await buy(restarted), '20');
@@ -105,14 +105,14 @@ test('a swap outlasts the command lines from before it, until they have caught u
 
 test('a backup carries its code, so workers that have only other code can restore it', async (context) => {
   const cluster = await startCluster(context);
-  const old = release(context, 10);
+  const old = release(10);
   const worker = await cluster.start(0, old);
   await buy(worker);
   await worker.takeSnapshot();
   const path = fileURLToPath(new URL('backup', old));
   await exportSnapshot(cluster.contacts, path);
   const restored = await startCluster(context, { backup: await readSnapshotFile(path) });
-  const next = await restored.start(0, release(context, 1));
+  const next = await restored.start(0, release(1));
   await deployed(next);
   assert.equal(await buy(next), '11');
 });

@@ -1,7 +1,7 @@
 /** Disks on which a scribe cannot do its work: it says so, and the cluster goes on without it. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
@@ -12,6 +12,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { RedisClient } from '../harness/redis-client.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { assertRefused } from './refusals.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -38,16 +39,12 @@ async function withDisk(cluster: Cluster, use: (disk: LoopDisk) => Promise<void>
 
 describe('a scribe', () => {
   test('refuses tmpfs, and takes it when it is allowed to (S32)', async () => {
-    const directory = mkdtempSync('/dev/shm/scriptorium-e2e-');
-    try {
-      const init = ['init', '--dir', directory, '--scribe', 'a=127.0.0.1:7101', ...SMALL_SEGMENTS];
-      await assertRefused(init, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
-      assert.equal((await scriptorium(...init, '--allow-buffered')).code, 0);
-      const scribe = ['scribe', '--dir', join(directory, 'a')];
-      await assertRefused(scribe, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs/ });
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    const directory = temporaryDirectory('/dev/shm');
+    const init = ['init', '--dir', directory, '--scribe', 'a=127.0.0.1:7101', ...SMALL_SEGMENTS];
+    await assertRefused(init, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
+    assert.equal((await scriptorium(...init, '--allow-buffered')).code, 0);
+    const scribe = ['scribe', '--dir', join(directory, 'a')];
+    await assertRefused(scribe, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs/ });
   });
 
   test('refuses a read-only disk (S33)', { skip: noLoopDisks() }, async () => {

@@ -8,9 +8,9 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { walkThrough } from '../cli/document-programs.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 const outputOf = (program: string, ...args: readonly string[]): string =>
   execFileSync(program, args, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
@@ -35,12 +35,11 @@ function makePath(directory: string): string {
   return directory;
 }
 
-test('the tutorial does what it says with the installed package', async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const tarball = resolve(process.env.TARBALL ?? pack(scratch.path));
-  const env = { ...process.env, PATH: makePath(join(scratch.path, 'bin')) };
-  const folder = join(scratch.path, 'empty');
+test('the tutorial does what it says with the installed package', async () => {
+  const scratch = temporaryDirectory();
+  const tarball = resolve(process.env.TARBALL ?? pack(scratch));
+  const env = { ...process.env, PATH: makePath(join(scratch, 'bin')) };
+  const folder = join(scratch, 'empty');
   mkdirSync(folder);
   const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);

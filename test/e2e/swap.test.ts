@@ -8,14 +8,14 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { connectTo, workerStatus } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';
+import { CodeLibrary } from '../../src/node/machine/programs/library.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { Pace } from '../harness/tier.ts';
-import { codeOf } from '../node/machine/modules.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
 const CALLERS = 16;
@@ -23,7 +23,7 @@ const deadlineMillis = 60_000;
 const modules = join(import.meta.dirname, 'tally');
 
 test('M07 M08: all workers change their code at one entry: no call is lost, and none is answered by both', async (context) => {
-  const { path: directory, remove } = scratchDirectory();
+  const directory = temporaryDirectory();
   for (const name of ['tally', 'tally-1', 'tally-2', 'tally-refusing', 'tally-mute', 'tally-dying'])
     await copyFile(join(modules, `${name}.js`), join(directory, `${name}.js`));
   const machine = join(directory, 'tally-1.js');
@@ -86,7 +86,6 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     await cluster.startWorker('w2');
     assert.equal(await read(), `2 ${answers.length}`, 'the scribes have the code');
   });
-  remove();
 });
 
 test('M06 M07: if all workers fail to hand over the state, the swap can be skipped, and the old code goes on', () =>
@@ -97,7 +96,7 @@ test('M06 M07: if all workers fail to hand over the state, the swap can be skipp
     assert.equal(await count(), '1 1');
     const { clusterId } = await readClusterFile(cluster.clusterFile);
     const leader = await connectTo((await cluster.leader()).address, { clusterId });
-    const code = await codeOf(pathToFileURL(join(modules, 'tally-refusing.js')));
+    const code = (await CodeLibrary.open({ module: pathToFileURL(join(modules, 'tally-refusing.js')) })).own;
     const order = leader.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code })); // no trial before
     order.catch(() => {}); // the leader may close the link before it answers
     const skipped = await scriptorium(

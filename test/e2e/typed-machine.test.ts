@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { startStreamsServer } from '../../src/apps/streams/server.ts';
@@ -17,11 +17,11 @@ import type { WorkerNode } from '../../src/start-worker.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
-import { writeModules } from '../node/machine/modules.ts';
+import { writeTree } from '../harness/temporary.ts';
 import { LONG, startCluster, text } from '../node/worker/releases.ts';
 
 /** A till that emits each sale. In version 2, `migration` makes its state. */
-function release(context: TestContext, migration?: string): URL {
+function release(migration?: string): URL {
   const version = migration === undefined ? 1 : 2;
   const source = `import { defineMachine } from 'scriptorium/machine';
     export default defineMachine({
@@ -32,7 +32,7 @@ function release(context: TestContext, migration?: string): URL {
         return state.sales${version};
       }) }),
     });`;
-  return pathToFileURL(join(writeModules(context, { 'till.mjs': source }), 'till.mjs'));
+  return pathToFileURL(join(writeTree({ 'till.mjs': source }), 'till.mjs'));
 }
 
 const sell = async (client: Client): Promise<number> =>
@@ -47,7 +47,7 @@ async function deployed(worker: WorkerNode): Promise<void> {
 test('under load, a migration that throws leaves the old version serving, a sound one runs at one entry', async (context) => {
   const cluster = await startCluster(context, { scribes: 3 });
   const roll = async (module: URL) => [await cluster.start(0, module), await cluster.start(1, module)];
-  let workers = await roll(release(context));
+  let workers = await roll(release());
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   let [sold, isOver] = [0, false];
   const selling = (async () => {
@@ -57,14 +57,14 @@ test('under load, a migration that throws leaves the old version serving, a soun
   const moreSales = (from = sold) => until('sales', () => sold > from + 5 || undefined);
   try {
     await moreSales();
-    workers = await roll(release(context, '(old) => old.missing.field'));
+    workers = await roll(release('(old) => old.missing.field'));
     const refusal = await until(
       'a refusal',
       () => workers.map((one) => one.status().deploy?.refusal).find(Boolean) ?? undefined,
     );
     assert.match(refusal, /the migration to version 2 has failed: .*\(till\.mjs:4\)/);
     await moreSales();
-    workers = await roll(release(context, '(old) => ({ sales2: old.sales1 })'));
+    workers = await roll(release('(old) => ({ sales2: old.sales1 })'));
     for (const worker of workers) await deployed(worker);
     await moreSales();
   } finally {
@@ -97,11 +97,11 @@ test('under load, a migration that throws leaves the old version serving, a soun
 
 test('a migration that throws only on what was written after its trial is refused too', async (context) => {
   const cluster = await startCluster(context);
-  const old = release(context);
+  const old = release();
   const worker = await cluster.start(0, old);
   await using client = await Client.connect({ workers: [worker.address] });
   await sell(client);
-  const next = release(context, '(old) => (old.sales1 > 1 ? null : { sales2: old.sales1 })');
+  const next = release('(old) => (old.sales1 > 1 ? null : { sales2: old.sales1 })');
   copyFileSync(next, old);
   const code = { file: 'till.mjs', hash: (await bundleModule(old)).hash };
   const link = await connectTo(worker.address, cluster.contacts);

@@ -16,25 +16,21 @@ const { values } = parseArgs({
   },
 });
 const progress = (depth: number, states: number): void => console.log(`depth ${depth}: ${states} states`);
-const { cores, remove } = await loadOpened([]);
-try {
-  for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }) => name.includes(values.scope))) {
-    const started = process.hrtime.bigint();
-    const limits = {
-      states: Number(values.states),
-      depth: Number(values.depth),
-      ...(values.trace ? { progress } : {}),
-    };
-    const { states, superfluous, rows, depth, closed, bodies, cut, violation, lines } = explore(scope, cores, limits);
-    const seconds = Number(process.hrtime.bigint() - started) / 1e9;
-    const how = closed ? 'closed' : 'not closed';
-    console.log(
-      `${scope.name}: ${states} states, depth ${depth}, ${how}; ${superfluous} superfluous, ${rows} rows; ${bodies} bodies, ${cut} cut; ${seconds.toFixed(1)} s`,
-    );
-    if (violation === null) continue;
-    console.log(`${violation.message}\n${lines.join('\n')}`);
-    process.exitCode = 1;
-  }
-} finally {
-  remove();
+const cores = await loadOpened([]);
+for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }) => name.includes(values.scope))) {
+  const started = process.hrtime.bigint();
+  const limits = {
+    states: Number(values.states),
+    depth: Number(values.depth),
+    ...(values.trace ? { progress } : {}),
+  };
+  const { states, superfluous, rows, depth, closed, bodies, cut, violation, lines } = explore(scope, cores, limits);
+  const seconds = Number(process.hrtime.bigint() - started) / 1e9;
+  const how = closed ? 'closed' : 'not closed';
+  console.log(
+    `${scope.name}: ${states} states, depth ${depth}, ${how}; ${superfluous} superfluous, ${rows} rows; ${bodies} bodies, ${cut} cut; ${seconds.toFixed(1)} s`,
+  );
+  if (violation === null) continue;
+  console.log(`${violation.message}\n${lines.join('\n')}`);
+  process.exitCode = 1;
 }

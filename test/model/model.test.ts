@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { before, describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
@@ -24,11 +24,10 @@ describe('model', () => {
   before(async () => {
     core = await loadOpened([]);
   });
-  after(() => core.remove());
 
   for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
     test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {
-      const found = explore(scope, core.cores, {
+      const found = explore(scope, cores, {
         states: Number.POSITIVE_INFINITY,
         depth: Number.POSITIVE_INFINITY,
       });
@@ -41,7 +40,7 @@ describe('model', () => {
 
   for (const scope of DIRECTED) {
     test(`from ${scope.name}`, (context) => {
-      const found = explore(scope, core.cores, { states: STATES, depth: Number.POSITIVE_INFINITY });
+      const found = explore(scope, cores, { states: STATES, depth: Number.POSITIVE_INFINITY });
       assert.equal(found.violation, null, [found.violation?.message, ...found.lines].join('\n'));
       states += found.states;
       context.diagnostic(`${found.states} states, depth ${found.depth}, ${found.closed ? 'nothing left' : 'cut off'}`);
@@ -108,15 +107,14 @@ describe('the model finds bugs', () => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
       const start = [...DIRECTED, ...CLOSED].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
-      const { cores, remove } = await loadOpened(known.patches);
-      context.after(remove);
-      const { violation, lines, states } = explore(start, cores, {
+      const mutated = await loadOpened(known.patches);
+      const { violation, lines, states } = explore(start, mutated, {
         states: STATES_TO_BUG,
         depth: Number.POSITIVE_INFINITY,
       });
       assert.equal(violation?.invariant, invariant);
       assert.ok(lines.at(-1)?.includes(invariant), lines.join('\n')); // the way there is told to its end
-      const joined = explore({ ...start, joined: true }, cores, { states: STATES_TO_BUG, depth: STATES_TO_BUG });
+      const joined = explore({ ...start, joined: true }, mutated, { states: STATES_TO_BUG, depth: STATES_TO_BUG });
       assert.notEqual(joined.violation, null);
       context.diagnostic(`after ${states} states, ${lines.length} lines`);
     });

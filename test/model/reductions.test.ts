@@ -3,7 +3,7 @@
  * look at comes up all the same, but for acknowledgements of which more may have been said by then, and nothing comes up besides.
  */
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
 import type { Cast } from './names.ts';
 import { explore } from './scope.ts';
@@ -20,16 +20,12 @@ const SETTINGS: readonly (readonly [string, Cast, Bounds])[] = [
 /** A text of a scribe ends with what it has acknowledged. */
 const withoutAcknowledgements = (view: string): string => view.replaceAll(/\{[^{}]*\},\](?= \||$)/g, ']');
 
-describe('what the search leaves out', () => {
-  let core: Awaited<ReturnType<typeof loadOpened>>;
-  before(async () => {
-    core = await loadOpened([]);
-  });
-  after(() => core.remove());
+const cores = await loadOpened([]);
 
+describe('what the search leaves out', () => {
   const viewsOf = (cast: Cast, more: Bounds, plain: boolean, joined = false): string[] => {
     const limits = { states: Number.POSITIVE_INFINITY, depth: Number.POSITIVE_INFINITY, plain };
-    const found = explore({ name: '', cast, alike: 0, more, joined }, core.cores, limits);
+    const found = explore({ name: '', cast, alike: 0, more, joined }, cores, limits);
     assert.ok(found.closed, found.violation?.message);
     return [...new Set([...found.views()].map(withoutAcknowledgements))].sort();
   };

@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
 import { withCluster } from '../harness/cluster.ts';
-import { newFolder, outputOf, program, SMALL_CLUSTER } from './programs.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
 
 async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
-  const outfile = join(newFolder(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
+  const outfile = join(temporaryDirectory(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
   const settings = { bundle: true, platform: 'node', metafile: true, logLevel: 'silent' } as const;
   const { metafile } = await build({ ...settings, entryPoints: [entry], format, outfile });
   const packed = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
@@ -26,6 +27,6 @@ test('a client works as CommonJS and as a module, with no settings for the bundl
   }));
 
 test('a journal in a bundle says what to tell the bundler', async () => {
-  const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), newFolder());
+  const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
   assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);
 });

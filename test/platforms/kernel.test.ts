@@ -10,15 +10,16 @@ import { missing, scriptorium } from '../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { mount } from '../harness/mount.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
-import { newFolder, outputOf, program } from './programs.ts';
+import { outputOf, program } from './programs.ts';
 
 const AS_ROOT = { skip: noLoopDisks() };
 const journalIn = (directory: string): string[] => [process.execPath, program('journal.mjs'), directory];
 
 /** Returns a directory for a log on a new file system; null if mounting is not allowed. */
 async function onNewDisk(context: TestContext, ...make: readonly string[]): Promise<string | null> {
-  const path = join(newFolder(), 'disk');
+  const path = join(temporaryDirectory(), 'disk');
   mkdirSync(path);
   await outputOf(...make, '-q', `${path}.image`, '96M');
   return mount(context, path, '-o', 'loop', `${path}.image`) ? join(path, 'log') : null;
@@ -41,8 +42,8 @@ test('ext4 with inline_data has direct I/O, although it denies that for tiny fil
 test('a mount with fsync_mode=nobarrier gets the warning', AS_ROOT, async () => {
   const script = `sed 's/$/,fsync_mode=nobarrier/' /proc/$$/mountinfo >"$0"
     mount --no-canonicalize --bind "$0" /proc/$$/mountinfo && exec "$@"`;
-  const shown = ['unshare', '--mount', 'sh', '-c', script, join(newFolder(), 'mountinfo')];
-  assert.match(await outputOf(...shown, ...journalIn(newFolder())), /^ok .*without barriers/);
+  const shown = ['unshare', '--mount', 'sh', '-c', script, join(temporaryDirectory(), 'mountinfo')];
+  assert.match(await outputOf(...shown, ...journalIn(temporaryDirectory())), /^ok .*without barriers/);
 });
 
 for (const [call, error] of [
@@ -56,11 +57,11 @@ for (const [call, error] of [
     const faults = ['-e', `trace=${call}`, '-e', `inject=${call}:error=${error}`];
     // Some versions of Node have rings of their own, and abort if those fail.
     const traced = ['strace', '-E', 'UV_USE_IO_URING=0', '-f', '--seccomp-bpf', '-o', '/dev/null', ...faults];
-    assert.match(await outputOf(...traced, ...journalIn(newFolder())), /^ok (dsync|fdatasync) /);
+    assert.match(await outputOf(...traced, ...journalIn(temporaryDirectory())), /^ok (dsync|fdatasync) /);
   });
 
 test('a scribe waits for its address, and serves once that is there', AS_ROOT, async (context) => {
-  const data = newFolder();
+  const data = temporaryDirectory();
   assert.equal((await scriptorium('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101')).code, 0);
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
   // While no interface at all is up, Linux lets a program listen at any address.

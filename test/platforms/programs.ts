@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommand } from '../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 
 /** Sizes on both sides of the limits at which frames are copied, cut and pooled. */
@@ -49,20 +49,9 @@ const PROGRAMS = {
     report(() => ScribeNode.start({ directory: 'none', host: '127.0.0.1', port: 0 }));`,
 };
 
-const folders: ReturnType<typeof scratchDirectory>[] = [];
-process.once('exit', () => {
-  for (const folder of folders) folder.remove();
-});
-
-/** Outside of the checkout, where no program finds its packages, and no build finds a link that leads back. */
-export function newFolder(): string {
-  folders.push(scratchDirectory());
-  return folders.at(-1)!.path;
-}
-
-/** Returns the path of the program. */
+/** Returns its path, which is outside of the checkout: there no program finds its packages, and no build a link that leads back. */
 export function program(name: keyof typeof PROGRAMS): string {
-  const folder = newFolder();
+  const folder = temporaryDirectory();
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
   writeFileSync(join(folder, 'package.json'), '{"dependencies":{"scriptorium":"*"}}');

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
-import { newFolder, outputOf, program, SMALL_CLUSTER } from './programs.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
 
 const DENO = ['deno', 'run', '--no-lock', '--allow-net', '--allow-read', '--allow-env', '--allow-sys'];
 const RUNTIMES = { Bun: ['bun'], Deno: [...DENO, '--allow-ffi', '--allow-write'] };
@@ -31,12 +32,12 @@ for (const [name, run] of Object.entries(RUNTIMES)) {
   );
 
   test(`${name} keeps a journal, and refuses to be a server`, needs(run[0]!), async () => {
-    assert.match(await outputOf(...run, program('journal.mjs'), newFolder()), /^ok fdatasync /);
+    assert.match(await outputOf(...run, program('journal.mjs'), temporaryDirectory()), /^ok fdatasync /);
     assert.match(await outputOf(...run, program('scribe.mjs')), new RegExp(`^BAD_OPTION ${name} can be a client`));
   });
 }
 
 test('Deno names the permission that the journal lacks', needs('deno'), async () => {
-  const said = await outputOf(...DENO, '--allow-write', program('journal.mjs'), newFolder());
+  const said = await outputOf(...DENO, '--allow-write', program('journal.mjs'), temporaryDirectory());
   assert.match(said, /^NOT_BUILT .*--allow-ffi/);
 });

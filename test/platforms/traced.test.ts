@@ -5,10 +5,11 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
-import { newFolder, outputOf, program } from './programs.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { outputOf, program } from './programs.ts';
 
 test('a journal works with only the files that @vercel/nft finds', async () => {
-  const tools = newFolder();
+  const tools = temporaryDirectory();
   await outputOf('npm', 'install', '--prefix', tools, '--no-audit', '--no-fund', '--ignore-scripts', '@vercel/nft@1');
   const { nodeFileTrace } = createRequire(join(tools, 'any.js'))('@vercel/nft');
   const entry = program('journal.mjs');
@@ -23,7 +24,7 @@ test('a journal works with only the files that @vercel/nft finds', async () => {
 
   const files: string[] = [...(await nodeFileTrace([entry], { base })).fileList];
   assert.doesNotMatch(files.join('\n'), /\/native\//, 'the whole package is shipped');
-  const shipped = newFolder();
+  const shipped = temporaryDirectory();
   for (const file of files) cpSync(join(base, file), join(shipped, file));
-  assert.match(await outputOf(process.execPath, join(shipped, 'journal.mjs'), newFolder()), /^ok /);
+  assert.match(await outputOf(process.execPath, join(shipped, 'journal.mjs'), temporaryDirectory()), /^ok /);
 });

@@ -4,7 +4,8 @@ import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type DamagedRange, inspectDirectory, type JournalOptions } from '../../src/storage/journal.ts';
-import { freshJournal, makeBatch, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
 
 const BATCHES = 20;
 

@@ -8,7 +8,8 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { DurableLog, type LogEntry } from '../../src/journal.ts';
-import { freshJournal, SEGMENT_BYTES, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, SEGMENT_BYTES } from './temporary.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = ({ bytes }: LogEntry): string => Buffer.from(bytes).toString();

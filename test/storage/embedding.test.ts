@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { DurableQueue } from '../../examples/durable-queue.ts';
-import { temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 /** Addresses of all scripts that a process has loaded after importing `module`, as the engine's debugger saw them. */
 function scriptsLoadedBy(module: string): string[] {

@@ -5,7 +5,8 @@ import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, unlink
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { freshJournal, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 const HOLDER = join(import.meta.dirname, 'holder.js');

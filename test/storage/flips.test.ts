@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 import { chance, type Verdict, Victim } from './flips.ts';
-import { temporaryDirectory } from './temporary.ts';
 
 async function sample(victim: Victim, trials: number, seed: number): Promise<Record<Verdict, number>> {
   const random = chance(seed);

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 test('CRC32C has the check value of its definition and continues over pieces', () => {
   const digits = new TextEncoder().encode('123456789');

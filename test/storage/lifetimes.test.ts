@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import { freshJournal, makeBatch, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
 
 function startHolder(directory: string, mode: string): { child: ChildProcess; lines: AsyncIterator<string> } {
   const child = spawn(process.execPath, [join(import.meta.dirname, 'holder.js'), directory, mode], {
@@ -110,9 +110,8 @@ test('reads that were asked for before closing are answered, and nothing is poss
   assert.equal(opened.journal.sublog(0).tail.index, 1);
 });
 
-test('what the engine writes while the journal is being opened is reported afterwards, and crashes nothing', async (context) => {
-  const home = mkdtempSync('/dev/shm/scriptorium-'); // only a very fast disk writes before `open` has ended
-  context.after(() => rmSync(home, { recursive: true }));
+test('what the engine writes while the journal is being opened is reported afterwards, and crashes nothing', async () => {
+  const home = temporaryDirectory('/dev/shm'); // only a very fast disk writes before `open` has ended
   const child = spawn(process.execPath, [join(import.meta.dirname, 'reopener.js'), home], { stdio: 'inherit' });
   assert.deepEqual(await once(child, 'exit'), [0, null]);
 });

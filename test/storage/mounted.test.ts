@@ -6,7 +6,8 @@ import type { ScriptoriumError } from '../../src/base/errors.ts';
 import { DurableLog } from '../../src/storage/durable-log.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { mount, mountMemory } from '../harness/mount.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 

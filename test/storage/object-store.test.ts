@@ -6,8 +6,9 @@ import { Journal, type JournalOptions } from '../../src/storage/journal.ts';
 import { ObjectStore } from '../../src/storage/objects/object-store.ts';
 import { descriptorOf, idOfSnapshot, type ObjectId, type Proof } from '../../src/wire/objects.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { blocksNamed, damage, snapshotOf, sumsOf } from './objects.ts';
-import { IDENTITY, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { IDENTITY, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const BLOCKS = blocksNamed('the state');
 const PROOF = { provenMillis: 1000, retention: { bytes: 5, millis: 6 } };

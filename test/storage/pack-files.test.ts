@@ -10,9 +10,9 @@ import {
   sizeInFile,
   trailerOffset,
 } from '../../src/storage/packs/pack-files.ts';
-import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { checkPiece, MAX_PACK_BYTES, PACK_BLOCK_BYTES, piecesOf } from '../../src/wire/packs/pack.ts';
 import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';
 
 const NAME = { clusterId: '00112233445566778899aabbccddeeff', id: 41 };
@@ -24,12 +24,11 @@ const golden = (name: string): Buffer =>
 const pieces = (bytes: Uint8Array) => [...piecesOf(NAME, [bytes])].map((piece) => checkPiece(NAME, piece));
 
 async function stored(context: TestContext) {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const open = (clusterId = NAME.clusterId) => PackFiles.open(scratch.path, clusterId);
+  const scratch = temporaryDirectory();
+  const open = (clusterId = NAME.clusterId) => PackFiles.open(scratch, clusterId);
   const files = await open();
   await files.store(NAME.id, pieces(Buffer.from('records')));
-  const folder = join(scratch.path, 'packs');
+  const folder = join(scratch, 'packs');
   return { files, open, folder, path: join(folder, packFileName(NAME.id)) };
 }
 

@@ -5,7 +5,6 @@ import { execFileSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -17,7 +16,8 @@ import {
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const FIRST = 'segment-0000000000000001.log';
 /** Behind the headers and the room for a checksum of every sector. */
@@ -94,8 +94,7 @@ test('S52: a link, a FIFO or a directory named like a segment is refused without
 test('S32: a file system without direct I/O is refused by name, unless buffering is allowed', {
   skip: !hasTmpfs,
 }, async (context) => {
-  const directory = mkdtempSync('/dev/shm/journal-');
-  context.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory('/dev/shm');
   const format = { directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES };
   await assert.rejects(Journal.format(format), (error: Error & { code?: string }) => {
     assert.equal(error.code, 'NO_DIRECT_IO');

@@ -1,6 +1,4 @@
-/** Directories for journals, on a disk and gone afterwards; batches to put into them. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+/** Journals for tests, and batches to put into them. */
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { Journal, type JournalIdentity, type JournalOptions } from '../../src/storage/journal.ts';
 
@@ -12,19 +10,6 @@ export const IDENTITY: JournalIdentity = {
   scribeId: 'scribe-1',
   storageUuid: 'ffeeddccbbaa99887766554433221100',
 };
-
-const directories: string[] = [];
-// Only when all is over: hooks run in the order they were given, and a journal that closes later still needs its files.
-process.once('exit', () => {
-  for (const directory of directories) rmSync(directory, { recursive: true, force: true });
-});
-
-/** An empty directory beside the compiled tests, that is on the disk of the checkout and not on a tmpfs. */
-export function temporaryDirectory(): string {
-  const directory = mkdtempSync(join(import.meta.dirname, 'journal-'));
-  directories.push(directory);
-  return directory;
-}
 
 export interface BatchShape {
   readonly sublog?: number;

@@ -10,7 +10,8 @@ import { missing } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { mount, mountMemory, undoAfter } from '../harness/mount.ts';
-import { SEGMENT_BYTES, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { SEGMENT_BYTES } from './temporary.ts';
 
 const create = { create: true, segmentBytes: SEGMENT_BYTES } as const;
 

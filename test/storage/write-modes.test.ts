@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { Journal, type JournalOptions } from '../../src/storage/journal.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MODES = ['io_uring', 'dsync', 'fdatasync'] as const;
 /** Enough small batches for several blocks in flight, and long ones between them. */

@@ -2,8 +2,8 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { writeTree } from '../harness/temporary.ts';
 import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles } from './check.ts';
-import { withTree } from './fixture.ts';
 import { MAX_FILES_IN_FOLDER } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
@@ -76,7 +76,7 @@ const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] =
 describe('the tidy checker', () => {
   for (const [name, files, expected] of BREACHES)
     test(`names ${name}`, () => {
-      const breaches = withTree(files, checkSourceTree);
+      const breaches = checkSourceTree(writeTree(files));
       assert.equal(
         breaches.filter((breach) => expected.test(breach)).length,
         1,
@@ -86,17 +86,17 @@ describe('the tidy checker', () => {
 
   for (const [name, files] of LAWFUL)
     test(`leaves ${name} alone`, () => {
-      assert.deepEqual(withTree(files, checkSourceTree), []);
+      assert.deepEqual(checkSourceTree(writeTree(files)), []);
     });
 
   test('names a folder with too many files', () => {
     const files = Object.fromEntries(Array.from({ length: MAX_FILES_IN_FOLDER + 1 }, (_, at) => [`wire/${at}.ts`, '']));
-    assert.deepEqual(withTree(files, checkFolderSizes), ['wire: 23 files, more than 22']);
+    assert.deepEqual(checkFolderSizes(writeTree(files)), ['wire: 23 files, more than 22']);
   });
 
   test('names a retired word in an identifier of TypeScript or C++, but not in a comment', () => {
     const files = { 'a.ts': 'const nextLife = 1; // room', 'b.cc': 'void break_off();', 'c.ts': 'const atLeast = 1;' };
-    assert.deepEqual(withTree(files, checkRetiredWords), [
+    assert.deepEqual(checkRetiredWords(writeTree(files)), [
       'a.ts: nextLife says "life"; the standard term is incarnation',
       'b.cc: break_off says "break off"; the standard term is abort',
     ]);
@@ -104,7 +104,7 @@ describe('the tidy checker', () => {
 
   test('names a test file without a test', () => {
     const files = { 'a/empty.test.ts': "// test('no', () => {});\n", 'a/full.test.ts': "test('yes', () => {});\n" };
-    assert.deepEqual(withTree(files, checkTestFiles), ['a/empty.test.ts: has no test']);
+    assert.deepEqual(checkTestFiles(writeTree(files)), ['a/empty.test.ts: has no test']);
   });
 
   test('finds every form of import and nothing else', () => {

@@ -5,8 +5,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
+import { writeTree } from '../harness/temporary.ts';
 import { namesIn } from './faults.ts';
-import { withTree } from './fixture.ts';
 
 // Lists in docs/ that say where something is tested: an item names files of test/ in backquotes, and after a file
 // perhaps part of a test's name in quotes. The file must be there, and have a test of that name.
@@ -46,17 +46,15 @@ describe('a list of tests', () => {
   };
 
   test('may name a test by its file, or by the beginning of its name', () => {
-    withTree(tree, (root) => {
-      assert.deepEqual(brokenCitations(root, '`core/a.test.ts` "P01: it", `transcripts/b.txt`'), []);
-    });
+    const root = writeTree(tree);
+    assert.deepEqual(brokenCitations(root, '`core/a.test.ts` "P01: it", `transcripts/b.txt`'), []);
   });
 
   test('is found out where a file or a name is not there, or nothing is named', () => {
-    withTree(tree, (root) => {
-      assert.equal(brokenCitations(root, '`core/c.test.ts`').length, 1);
-      assert.equal(brokenCitations(root, '`core/a.test.ts` "P01: it fails"').length, 1);
-      assert.equal(brokenCitations(root, 'by reading').length, 1);
-    });
+    const root = writeTree(tree);
+    assert.equal(brokenCitations(root, '`core/c.test.ts`').length, 1);
+    assert.equal(brokenCitations(root, '`core/a.test.ts` "P01: it fails"').length, 1);
+    assert.equal(brokenCitations(root, 'by reading').length, 1);
   });
 
   test('is read item by item under its own heading', () => {

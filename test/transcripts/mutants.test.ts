@@ -38,9 +38,8 @@ function broken(cores: Cores): readonly string[] {
 test('claims of transcripts break when a known bug is put into the core', async (context) => {
   const unnoticed: string[] = [];
   for (const { name, rule, patches } of MUTANTS) {
-    const { cores, remove } = await loadPatched(patches);
+    const cores = await loadPatched(patches);
     const noticed = broken(cores);
-    remove();
     if (noticed.length === 0) unnoticed.push(name);
     context.diagnostic(`${rule}: ${name}: ${noticed.join(' ') || 'nothing'}`);
   }

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { type CheckOptions, checkMachine, MachineCheckError } from '../../../src/testing.ts';
-import { writeModules } from '../../node/machine/modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import shop from './machines/shop-1.ts';
 
 const moduleOf = (context: TestContext, text: string): URL =>
-  pathToFileURL(join(writeModules(context, { 'machine.ts': text }), 'machine.ts'));
+  pathToFileURL(join(writeTree({ 'machine.ts': text }), 'machine.ts'));
 
 /** A machine with the commands `open` and `act`. `act` runs `body` once it is open; the query `peek` runs `peek`. */
 const typed = ({ top = '', body = '', peek = '' }): string => `
@@ -29,8 +29,8 @@ const bytes = ({ body = '', saved = 'count' }): string => `
       snapshot: () => [text(${saved})], restore([piece]) { count = Number(Buffer.from(piece)); } }; };`;
 const BYTE_INPUTS = { commands: ['a', 'b'], queries: [''] };
 
-async function failureOf(context: TestContext, text: string, options?: CheckOptions): Promise<MachineCheckError> {
-  const failure = await checkMachine(moduleOf(context, text), options).catch((error: unknown) => error);
+async function failureOf(text: string, options?: CheckOptions): Promise<MachineCheckError> {
+  const failure = await checkMachine(moduleOf(text), options).catch((error: unknown) => error);
   assert.ok(failure instanceof MachineCheckError, `no fault was found: ${failure}`);
   return failure;
 }
@@ -90,8 +90,8 @@ const FAULTS = [
 ];
 
 for (const { name, text, kind, steps, length = steps?.length, message = /seed 1/ } of FAULTS)
-  test(`finds ${name}`, async (context) => {
-    const failure = await failureOf(context, text, text.includes('defineMachine') ? {} : BYTE_INPUTS);
+  test(`finds ${name}`, async () => {
+    const failure = await failureOf(text, text.includes('defineMachine') ? {} : BYTE_INPUTS);
     assert.deepEqual([failure.kind, failure.steps.length], [kind, length], failure.message);
     if (steps !== undefined) assert.deepEqual(failure.steps, steps);
     assert.match(failure.message, message);
@@ -110,16 +110,16 @@ test('inputs for a name that the machine lacks are refused, by the compiler too'
   await assert.rejects(checkMachine(shop, { commands }), /commands\.hodl: the machine has no such name/);
 });
 
-test('the seed decides the steps', async (context) => {
-  const module = moduleOf(context, bytes({}));
+test('the seed decides the steps', async () => {
+  const module = moduleOf(bytes({}));
   const check = (seed: number) => checkMachine(module, { ...BYTE_INPUTS, seed });
   const [one, again, other] = await Promise.all([check(7), check(7), check(8)]);
   assert.deepEqual(one, again);
   assert.notDeepEqual(one, other);
 });
 
-test('does not pass what it could not run', async (context) => {
-  const refused = await failureOf(context, typed({}), { commands: { open: [] }, runs: 1 });
+test('does not pass what it could not run', async () => {
+  const refused = await failureOf(typed({}), { commands: { open: [] }, runs: 1 });
   assert.equal(refused.kind, 'untested');
   assert.match(refused.message, /all inputs were refused.*commands\.act\(\) is refused with SHUT/s);
 
@@ -127,7 +127,7 @@ test('does not pass what it could not run', async (context) => {
     'act: command(',
     "act: command({ '~standard': { validate: () => ({ issues: [{ message: 'never' }] }) } }, ",
   );
-  await assert.rejects(checkMachine(moduleOf(context, picky)), /commands\.act: its schema offers no JSON Schema/);
-  const invalid = await failureOf(context, picky, { commands: { act: ({ integer }) => integer(1, 3) }, runs: 1 });
+  await assert.rejects(checkMachine(moduleOf(picky)), /commands\.act: its schema offers no JSON Schema/);
+  const invalid = await failureOf(picky, { commands: { act: ({ integer }) => integer(1, 3) }, runs: 1 });
   assert.match(invalid.message, /no input has reached the handler of commands\.act/);
 });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { testCluster } from '../../../src/testing.ts';
-import { writeModules } from '../../node/machine/modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import metronome from './machines/metronome.ts';
 import restless from './machines/restless.ts';
 import { shop } from './machines/shop.ts';
@@ -45,7 +45,7 @@ test('an advance runs a chain of timers without delays to its end, or says that 
 });
 
 test('a state machine of bytes sees the clock and gets no other command; nothing is left', async (context) => {
-  const directory = writeModules(context, {
+  const directory = writeTree({
     'echo.ts': `export default (step: number) => { let count: number = 0;
       return { apply: (_, entry) => Buffer.from((count += step) + ' ' + entry.timestampMillis), read: (query) => query }; };`,
   });
@@ -64,11 +64,11 @@ test('a state machine of bytes sees the clock and gets no other command; nothing
   assert.deepEqual(readdirSync(directory), ['echo.ts']);
 });
 
-test('a machine that workers cannot find is refused', async (context) => {
+test('a machine that workers cannot find is refused', async () => {
   await assert.rejects(testCluster(inThisFile), /cluster\.test\.js has no default export/);
   await assert.rejects(testCluster(shop(1)), /not made by defineMachine while a module was loaded/);
   await assert.rejects(testCluster('./shop.ts' as never), /give the URL of its module/);
-  const directory = writeModules(context, {
+  const directory = writeTree({
     'two.mjs': `import { shop } from '${new URL('./machines/shop.js', import.meta.url)}';
       export const next = shop(2);
       export default shop(1);`,

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { Client } from '../../../src/node/client/client.ts';
 import { testCluster } from '../../../src/testing.ts';
-import { writeModules } from '../../node/machine/modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import first from './machines/shop-1.ts';
 import second from './machines/shop-2.ts';
 import broken from './machines/shop-2-broken.ts';
@@ -46,8 +46,8 @@ test('with `realTime`, a timer fires by itself', async (context) => {
   for await (const held of cluster.client.watch.held()) if (held.length === 0) break;
 });
 
-test('a module that cannot be loaded fails the start', async (context) => {
-  const directory = writeModules(context, { 'bad.ts': "export default () => { throw new Error('no state'); };" });
+test('a module that cannot be loaded fails the start', async () => {
+  const directory = writeTree({ 'bad.ts': "export default () => { throw new Error('no state'); };" });
   const starting = testCluster(pathToFileURL(join(directory, 'bad.ts')));
   await assert.rejects(starting, { code: 'STATE_MACHINE_FAILED', message: /no state/ });
 });

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { ROOT } from '../../harness/root.ts';
-import { writeModules } from '../../node/machine/modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 
 const testFile = (runner: string, head: string): string => `
   import assert from 'node:assert/strict';
@@ -31,13 +31,8 @@ const testFile = (runner: string, head: string): string => `
 const IMPORTED = "import machine from './metronome.ts';";
 
 /** Resolves with what the runner has printed. */
-async function run(
-  context: TestContext,
-  files: Record<string, string>,
-  node: string,
-  ...args: string[]
-): Promise<string> {
-  const cwd = writeModules(context, {
+async function run(files: Record<string, string>, node: string, ...args: string[]): Promise<string> {
+  const cwd = writeTree({
     'package.json': '{ "type": "module" }',
     'metronome.ts': readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8'),
     ...files,
@@ -55,21 +50,21 @@ async function run(
   return stdout;
 }
 
-test('node:test, with the URL of a module in TypeScript', async (context) => {
+test('node:test, with the URL of a module in TypeScript', async () => {
   const files = { 'a.test.js': testFile('node:test', "const machine = new URL('./metronome.ts', import.meta.url);") };
-  assert.match(await run(context, files, process.execPath, '--test', 'a.test.js'), /pass 2/);
+  assert.match(await run(files, process.execPath, '--test', 'a.test.js'), /pass 2/);
 });
 
 /** A Node.js that strips types. */
 const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
-test('node:test, with the imported definition', { skip: missing(NEW_NODE) }, async (context) => {
+test('node:test, with the imported definition', { skip: missing(NEW_NODE) }, async () => {
   const files = { 'a.test.ts': testFile('node:test', IMPORTED) };
-  assert.match(await run(context, files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
+  assert.match(await run(files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of ['forks', 'threads'])
-  test(`vitest, with the imported definition, two files at once in ${pool}`, async (context) => {
+  test(`vitest, with the imported definition, two files at once in ${pool}`, async () => {
     const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
-    assert.match(await run(context, files, process.execPath, ...args), /Tests +4 passed/);
+    assert.match(await run(files, process.execPath, ...args), /Tests +4 passed/);
   });

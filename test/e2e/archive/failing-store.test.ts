@@ -15,10 +15,10 @@ import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { S3_ERRORS, type S3Fault, S3Proxy } from '../../harness/s3-proxy.ts';
 import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget } from '../../harness/tier.ts';
 
 const AWAY_MILLIS = budget(1000, 60_000);
@@ -26,9 +26,8 @@ const PHASE_MILLIS = budget(500, 10_000);
 const RESTORES = budget(1, 20);
 const machine = join(import.meta.dirname, 'chain-machine.js');
 
-const scratch = scratchDirectory();
-process.once('exit', scratch.remove);
-const keyFile = join(scratch.path, 'archive.key');
+const scratch = temporaryDirectory();
+const keyFile = join(scratch, 'archive.key');
 await createKeyFile(keyFile);
 const keyFlags = ['--archive-key', keyFile];
 
@@ -232,7 +231,7 @@ for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', 
   test(`writes go on while ${kind} fails, and each restored state is one that a client was told`, {
     skip,
   }, async () => {
-    await using store = kind === 'folder' ? failingFolder(scratch.path) : await failingBucket(kind);
+    await using store = kind === 'folder' ? failingFolder(scratch) : await failingBucket(kind);
     const workerFlags = ['--archive', store.url, ...keyFlags, '--snapshot-log-mib', budget('1', '2')];
     let load!: ChainLoad;
     let reportedIndex = 0;

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
 import { splitAddress } from '../../../src/net/address.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { createCluster, withCluster } from '../../harness/cluster.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { NEEDS_REDIS, roles, serverOf, withEngine } from './servers.ts';
 
 /** The reply to one command on a new connection, or its error as text. */
@@ -22,10 +22,9 @@ async function ask(options: RedisOptions, name: string, ...words: readonly strin
     .finally(() => redis.disconnect());
 }
 
-test('N09: over TLS, the users of a file may do what it says, through every worker', NEEDS_REDIS, async (context) => {
-  const scratch = scratchDirectory();
-  context.after(scratch.remove);
-  const users = join(scratch.path, 'users.acl');
+test('N09: over TLS, the users of a file may do what it says, through every worker', NEEDS_REDIS, async () => {
+  const scratch = temporaryDirectory();
+  const users = join(scratch, 'users.acl');
   writeFileSync(users, 'user shop on >secret ~shop:* +@all\n');
   let withoutUsers = '';
   const flagsOf = (id: string) => (id === withoutUsers ? [] : ['--redis-users', users]);

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { splitAddress } from '../../../src/net/address.ts';
 import type { Cluster, ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ROOT } from '../../harness/root.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 /** The program under test. Another one, such as valkey-server, can be named in this variable. */
 export const REDIS_SERVER = process.env.REDIS_SERVER ?? 'redis-server';
@@ -78,9 +78,9 @@ export interface PlainServer {
 
 /** Starts a server by itself, with these settings as flags, on a Unix socket in a new directory. */
 export async function startPlainServer(...flags: readonly string[]): Promise<PlainServer> {
-  const directory = scratchDirectory();
-  const socket = join(directory.path, 'redis.sock');
-  const where = ['--dir', directory.path, '--unixsocket', socket, '--port', '0', '--save', ''];
+  const directory = temporaryDirectory();
+  const socket = join(directory, 'redis.sock');
+  const where = ['--dir', directory, '--unixsocket', socket, '--port', '0', '--save', ''];
   const child = spawn(REDIS_SERVER, [join(SOURCES, 'debug.conf'), ...where, ...flags], { stdio: 'ignore' });
   const ended = once(child, 'exit');
   await until(
@@ -90,7 +90,6 @@ export async function startPlainServer(...flags: readonly string[]): Promise<Pla
   const stop = async (): Promise<void> => {
     child.kill('SIGKILL');
     await ended;
-    directory.remove();
   };
   return { socket, stop };
 }

@@ -1,12 +1,9 @@
 /** Certificates for tests, in directories of their own. */
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';
 import { type CertificateWithKey, createAuthority, issueCertificate } from '../../../src/net/tls/issue.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
-
-const scratch = scratchDirectory();
-process.once('exit', scratch.remove);
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const CLUSTER = 'c1'.repeat(16);
 
@@ -18,7 +15,7 @@ export async function certified(
   name: Partial<CertifiedName>,
   bundle: readonly CertificateWithKey[] = [authority],
 ): Promise<string> {
-  const directory = mkdtempSync(join(scratch.path, 'tls-'));
+  const directory = temporaryDirectory();
   await writeCertificate(directory, authority, name, bundle);
   return directory;
 }

@@ -6,7 +6,8 @@ import * as api from '../../../src/index.ts';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from '../../../src/journal.ts';
 import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
-import { SEGMENT_BYTES, temporaryDirectory } from '../../storage/temporary.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 
 const [host, nobody, bytes] = ['127.0.0.1', ['127.0.0.1:1'], Buffer.from('bytes')];
 const [port, otherPort] = (await freePorts(2)) as [number, number];

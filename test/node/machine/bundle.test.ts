@@ -8,7 +8,7 @@ import { bundleModule } from '../../../src/node/machine/bundle.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
 import { CodeLibrary } from '../../../src/node/machine/programs/library.ts';
 import { ROOT } from '../../harness/root.ts';
-import { writeModules } from './modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 
 const answering = (expression: string): string =>
   `() => ({ apply() {}, read: () => Buffer.from(String(${expression})) })`;
@@ -26,20 +26,20 @@ const shop = (price: number) => ({
   'node_modules/prices/index.js': `require('fs'); require('node:path'); exports.price = ${price};`,
 });
 
-test('the hash covers what is imported, but not where it lies, and threads need no file', async (context) => {
+test('the hash covers what is imported, but not where it lies, and threads need no file', async () => {
   const open = (directory: string) => CodeLibrary.open({ module: pathToFileURL(join(directory, 'index.ts')) });
   const { 'node_modules/prices/index.js': _, ...withoutPackages } = shop(10);
-  const [here, linked] = [writeModules(context, shop(10)), writeModules(context, withoutPackages)];
+  const [here, linked] = [writeTree(shop(10)), writeTree(withoutPackages)];
   symlinkSync(join(here, 'node_modules'), join(linked, 'node_modules'));
   const library = await open(here);
   assert.deepEqual((await open(linked)).own, library.own);
-  assert.notEqual((await open(writeModules(context, shop(20)))).own.hash, library.own.hash);
+  assert.notEqual((await open(writeTree(shop(20)))).own.hash, library.own.hash);
   rmSync(here, { recursive: true });
   assert.equal(await answerOf(library), '111');
 });
 
-test('compiled CommonJS runs, may import this package, and a stack names the file and line', async (context) => {
-  const directory = writeModules(context, {
+test('compiled CommonJS runs, may import this package, and a stack names the file and line', async () => {
+  const directory = writeTree({
     'machine.cjs': `Object.defineProperty(exports, '__esModule', { value: true });
       const { NAMED_LOGS } = require('scriptorium/logs'); const where = require('./where.cjs');
       exports.default = ${answering('NAMED_LOGS.name + where()')};`,
@@ -49,25 +49,25 @@ test('compiled CommonJS runs, may import this package, and a stack names the fil
   assert.match(answer, /^named logsError\n +at .*file:\/\/\/.*\/where\.cjs:3:/);
 });
 
-test('a native package counts by name and version, and is found under another name too', async (context) => {
+test('a native package counts by name and version, and is found under another name too', async () => {
   const native = (name: string, version: string) => ({
     [`node_modules/${name}/package.json`]: JSON.stringify({ name: 'fast', version }),
     [`node_modules/${name}/binding.gyp`]: '{}',
     [`node_modules/${name}/index.js`]: "exports.version = require('./package.json').version;",
   });
   const source = { 'machine.mjs': `import { version } from 'fast'; export default ${answering('version')};` };
-  const directory = writeModules(context, { ...source, ...native('fast', '1.0.0') });
+  const directory = writeTree({ ...source, ...native('fast', '1.0.0') });
   const module = pathToFileURL(join(directory, 'machine.mjs'));
   const library = await CodeLibrary.open({ module });
-  writeModules(context, native('fast', '2.0.0'), directory);
+  writeTree(native('fast', '2.0.0'), directory);
   assert.notEqual((await bundleModule(module)).hash, library.own.hash);
   await assert.rejects(answerOf(library), { message: /npm install fast-1\.0\.0@npm:fast@1\.0\.0/ });
-  writeModules(context, native('fast-1.0.0', '1.0.0'), directory);
+  writeTree(native('fast-1.0.0', '1.0.0'), directory);
   assert.equal(await answerOf(library), '1.0.0');
 });
 
-test('a real native package is left out of the bundle, and works', async (context) => {
-  const directory = writeModules(context, {
+test('a real native package is left out of the bundle, and works', async () => {
+  const directory = writeTree({
     'machine.mjs': `import Database from 'better-sqlite3'; export default ${answering('Database.name')};`,
   });
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
@@ -75,8 +75,8 @@ test('a real native package is left out of the bundle, and works', async (contex
   assert.equal(await answerOf(library), 'Database');
 });
 
-test('code that the hash would not cover is refused with the remedy, and a syntax error with its place', async (context) => {
-  const directory = writeModules(context, {
+test('code that the hash would not cover is refused with the remedy, and a syntax error with its place', async () => {
+  const directory = writeTree({
     'reads.mjs': "import fs from 'node:fs'; fs.readFileSync(new URL('rules.cjs', import.meta.url));",
     'requires.cjs': "require(['./rules', 'cjs'].join('.'));",
     'rules.cjs': '',

@@ -6,13 +6,13 @@ import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { MachineHost } from '../../../src/node/machine/host.ts';
-import { writeModules } from './modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 
 const moduleOf = (context: TestContext, text: string): URL =>
-  pathToFileURL(join(writeModules(context, { 'machine.mjs': text }), 'machine.mjs'));
+  pathToFileURL(join(writeTree({ 'machine.mjs': text }), 'machine.mjs'));
 
 async function start(context: TestContext, text: string): Promise<MachineHost> {
-  const host = await MachineHost.start({ module: moduleOf(context, text) });
+  const host = await MachineHost.start({ module: moduleOf(text) });
   context.after(() => host.stop());
   return host;
 }
@@ -57,9 +57,8 @@ test('the old state machine answers queries while the new code is being loaded',
   assert.deepEqual(await ask(host, new Uint8Array(1)), ['2 released']);
 });
 
-test('all that a state machine prints comes out, also if the process ends after the answer', async (context) => {
+test('all that a state machine prints comes out, also if the process ends after the answer', async () => {
   const module = moduleOf(
-    context,
     `export default () => ({ apply() {}, read(query) { for (const n of [1, 2, 3]) console.log('line ' + n); return query; } });`,
   );
   const program = `const { MachineHost } = await import('${new URL('../../../src/node/machine/host.js', import.meta.url)}');

@@ -15,7 +15,8 @@ import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { APPEND_HEAD_BYTES, FastPathFrames } from '../../../src/wire/fast-path-frames.ts';
 import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
-import { freshJournal, IDENTITY, temporaryDirectory } from '../../storage/temporary.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { freshJournal, IDENTITY } from '../../storage/temporary.ts';
 
 const ROUNDS = 6000;
 const WORKERS = ['a', 'b'].map((name) => {

@@ -15,10 +15,10 @@ import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
 test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
   const cluster = await startCluster(context, { hasTls: true });
-  const old = release(context, 10);
+  const old = release(10);
   assert.equal(await buy(await cluster.start(0, old)), '10');
   rmSync(old);
-  const worker = await cluster.start(0, release(context, 1));
+  const worker = await cluster.start(0, release(1));
   await deployed(worker);
   assert.equal(await buy(worker), '11');
   assert.equal(worker.status().deploy, null);
@@ -29,7 +29,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
   const { security, release: close } = await openSecurity((await tlsOf('worker', 'w0')).tls);
   context.after(close);
   const place = { access: { ...contacts, security }, scribes: contacts.scribes, signal: context.signal };
-  const bundle = await bundleModule(release(context, 10));
+  const bundle = await bundleModule(release(10));
   const { meta, bytes } = encodeBundle(bundle, () => '');
   await writeObject(place.access, place.scribes, 1, 'bundle', [bytes], meta);
   const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
@@ -43,7 +43,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
 
 test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {
   const cluster = await startCluster(context);
-  const old = release(context, 10, SAVING.lossy);
+  const old = release(10, SAVING.lossy);
   const worker = await cluster.start(0, old);
   assert.equal(await buy(worker), '10');
   writeFileSync(new URL('price.mjs', old), 'export const price = 1;');

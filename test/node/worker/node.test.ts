@@ -9,7 +9,7 @@ import { Client } from '../../../src/node/client/client.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { WorkerNode } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
-import { writeModules } from '../machine/modules.ts';
+import { writeTree } from '../../harness/temporary.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 /** Far longer than the test may take. */
@@ -103,7 +103,7 @@ test('a worker on an IPv6 address is found at it by whoever asks a scribe or the
 });
 
 test('what a state machine throws keeps its code for every caller, and its file and line for the log', async (context) => {
-  const folder = writeModules(context, {
+  const folder = writeTree({
     'rules.ts': `export function sell(): never {
       throw Object.assign(new Error('it is sold'), { code: 'NO_LEADER' }); }`,
     'seats.ts': `import { sell } from './rules.ts'; export default () => ({ apply: sell, read: sell });`,

@@ -9,8 +9,8 @@ import type { SnapshotFile } from '../../../src/ops/operator/files/snapshot-file
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import type { WorkerNode } from '../../../src/start-worker.ts';
 import { createRig } from '../../harness/cluster.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
-import { writeModules } from '../machine/modules.ts';
 
 export const LONG = { deadlineMillis: 120_000 };
 const POLL_MILLIS = 20;
@@ -23,8 +23,8 @@ export const SAVING = {
 };
 
 /** A till that adds the price, which it imports, for each command, and answers with the sum. */
-export function release(context: TestContext, price: number, saving = SAVING.sound): URL {
-  const directory = writeModules(context, {
+export function release(price: number, saving = SAVING.sound): URL {
+  const directory = writeTree({
     'price.mjs': `export const price = ${price};`,
     'till.mjs': `import { price } from './price.mjs';
       export default () => { let owed = 0; const now = () => Buffer.from(String(owed));

@@ -1,6 +1,5 @@
 /** Archives in temporary folders, and things to put into them. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import type { Batch } from '../../../src/core/types.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
@@ -8,12 +7,13 @@ import { ArchiveKey } from '../../../src/ops/archive/format/key.ts';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
 import { encodeBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 export const CLUSTER = '00112233445566778899aabbccddeeff';
 export const KEY = new ArchiveKey('0123456789abcdef'.repeat(4));
 
 export function temporaryArchive(key: ArchiveKey | null = null) {
-  const folder = mkdtempSync(join(tmpdir(), 'scriptorium-archive-'));
+  const folder = temporaryDirectory();
   const root = join(folder, CLUSTER);
   return {
     folder,
@@ -24,7 +24,6 @@ export function temporaryArchive(key: ArchiveKey | null = null) {
       readdirSync(root, { recursive: true, withFileTypes: true })
         .flatMap((entry) => (entry.isFile() ? [relative(root, join(entry.parentPath, entry.name))] : []))
         .sort(),
-    [Symbol.dispose]: (): void => rmSync(folder, { recursive: true }),
   };
 }
 

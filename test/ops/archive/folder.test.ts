@@ -2,17 +2,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { checkStoreUrl, openStore } from '../../../src/ops/archive/store/open.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { ALL, checkContract } from './store-contract.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'scriptorium-store-'));
-after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+const folder = temporaryDirectory();
 
 test('a folder keeps the contract', (context) => checkContract(context, join(folder, 'new', 'archive'), 300));
 

@@ -54,7 +54,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     .map((line) => ({ name: line.split(' ')[0]!, bytes: Buffer.from(line.split(' ')[1]!, 'hex') }));
 
   test(`${kind}: the committed archive is read`, async () => {
-    using made = temporaryArchive(key);
+    const made = temporaryArchive(key);
     for (const { name, bytes } of golden) {
       mkdirSync(dirname(made.pathOf(name)), { recursive: true });
       writeFileSync(made.pathOf(name), bytes);
@@ -64,7 +64,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
   });
 
   test(`${kind}: an archive is written as committed, but for its nonces`, async () => {
-    using made = temporaryArchive(key);
+    const made = temporaryArchive(key);
     await putSamples(made.archive);
     const written = made.names().map((name, position) => {
       const [envelope, bytes] = [new Envelope(`${CLUSTER}/${name}`, key), readFileSync(made.pathOf(name))];
@@ -110,7 +110,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
   });
 
   test(`${kind}: any range of a pack is read, and damage fails only the ranges that it touches`, async () => {
-    using made = temporaryArchive(key);
+    const made = temporaryArchive(key);
     const { archive } = made;
     const pack = randomBytes(3 * BLOCK_BYTES);
     await archive.putPack(1, [pack]);
@@ -134,7 +134,7 @@ test('a wrong key, a missing key and a needless key are named as such by every r
     [KEY, null, `with the key ${KEY.id}, but no key was given; .* --archive-key`],
     [null, KEY, 'is not encrypted'],
   ] as const) {
-    using made = temporaryArchive(written);
+    const made = temporaryArchive(written);
     await putSamples(made.archive);
     const archive = new Archive(openStore(made.folder), CLUSTER, given);
     const listing = await archive.list();
@@ -155,7 +155,7 @@ test('blocks of two sealed writes cannot be mixed, and a later format is not tak
 });
 
 test('a segment is refused if it has a gap, or is not what its name says', async () => {
-  using made = temporaryArchive();
+  const made = temporaryArchive();
   const { archive } = made;
   await assert.rejects(archive.putSegment({ batches: [...batchesOf(1, 1), ...batchesOf(3, 3)], packs: [] }));
   const name = await archive.putSegment(SEGMENT);
@@ -173,7 +173,7 @@ test('a segment is refused if it has a gap, or is not what its name says', async
 });
 
 test('a snapshot goes in parts, and is listed only while it has them all', async () => {
-  using made = temporaryArchive(KEY);
+  const made = temporaryArchive(KEY);
   const { archive } = made;
   const blocks = Array.from({ length: 65 }, () => randomBytes(100));
   const source = sourceOf({}, blocks);
@@ -198,7 +198,7 @@ test('a snapshot goes in parts, and is listed only while it has them all', async
 });
 
 test('a key file is private, read back, and never overwritten', async () => {
-  using made = temporaryArchive();
+  const made = temporaryArchive();
   const path = join(made.folder, 'key');
   const { id } = await createKeyFile(path);
   await assert.rejects(createKeyFile(path), { code: 'NOT_EMPTY' });

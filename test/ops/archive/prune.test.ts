@@ -35,7 +35,7 @@ async function summaryOf(archive: Archive) {
 }
 
 test('only what the newest snapshot before the time replaces is deleted', async () => {
-  using made = temporaryArchive();
+  const made = temporaryArchive();
   const { archive } = made;
   await fill(archive);
   assert.deepEqual(await prune(archive, { days: 31, nowMillis }), { deletedObjects: 0, damage: [] });
@@ -51,7 +51,7 @@ test('only what the newest snapshot before the time replaces is deleted', async 
 });
 
 test('a snapshot that is damaged, or has lost a pack, replaces nothing', async () => {
-  using made = temporaryArchive();
+  const made = temporaryArchive();
   const { archive } = made;
   const [, second] = await fill(archive);
   rmSync(made.pathOf(packKey(4)));
@@ -62,7 +62,7 @@ test('a snapshot that is damaged, or has lost a pack, replaces nothing', async (
 });
 
 test('what an upload has left goes a day after its last write, and what is not ours stays', async () => {
-  using made = temporaryArchive();
+  const made = temporaryArchive();
   await fill(made.archive);
   const [slow, dead] = [5, 6].map((index) => uploadOf({ index, tag: 'a'.repeat(16) })) as [string, string];
   const old = [partKey(slow, 0), partKey(dead, 0), `${packKey(8)}.00.unfinished`, 'packs/notes.txt'];

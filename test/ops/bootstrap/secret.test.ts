@@ -2,22 +2,21 @@ import assert from 'node:assert/strict';
 import { createHash, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { answerPeers, ask, NO_CLUSTER } from '../../../src/ops/bootstrap/asking.ts';
 import { type Answer, answerOf } from '../../../src/ops/bootstrap/forming.ts';
 import { Secret } from '../../../src/ops/bootstrap/secret.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
-const scratch = scratchDirectory();
-after(() => scratch.remove());
+const scratch = temporaryDirectory();
 
 const SECRET = 'a'.repeat(32);
 const NAME = { clusterId: NO_CLUSTER, role: 'scribe', id: 'a' } as const;
 
 function secretOf(text: string): Promise<Secret> {
-  writeFileSync(join(scratch.path, 'token'), text);
-  return Secret.read(join(scratch.path, 'token'));
+  writeFileSync(join(scratch, 'token'), text);
+  return Secret.read(join(scratch, 'token'));
 }
 
 const securityOf = async (text: string) => await (await secretOf(text)).securityOf(NAME, [], silentLogger);

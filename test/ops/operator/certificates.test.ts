@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, beforeEach, describe, test } from 'node:test';
+import { beforeEach, describe, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { CertifiedRole } from '../../../src/net/tls/certified-name.ts';
 import { hostsIn } from '../../../src/net/tls/certified-name.ts';
@@ -21,14 +20,14 @@ import {
 } from '../../../src/ops/operator/pki/certificates.ts';
 import { keepOwnCertificate } from '../../../src/ops/operator/pki/own-certificate.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const CLUSTER = 'c'.repeat(32);
 /** Of such a life, counted from an hour ago, less than a third is left. */
 const FEW_MINUTES = 0.01;
 
 describe('certificates in directories', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'scriptorium-'));
-  after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory();
   let root = '';
   let authority: Authority;
   beforeEach(async () => {

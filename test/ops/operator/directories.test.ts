@@ -1,10 +1,10 @@
 /** Small files are there whole or not at all, whatever of making them fails. */
 import assert from 'node:assert/strict';
-import { chmodSync, chownSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, chownSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { createFile } from '../../../src/ops/operator/files/directories.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const NOBODY = 65_534;
 /** Files can be made in such a directory; but it cannot be opened, and so not be synced. */
@@ -19,10 +19,9 @@ async function asNobody(action: () => Promise<void>): Promise<void> {
 }
 
 describe('a file that is created', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-'));
+  const directory = temporaryDirectory();
   const path = join(directory, 'cluster.json');
   if (process.geteuid?.() === 0) chownSync(directory, NOBODY, NOBODY);
-  after(() => rmSync(directory, { recursive: true }));
 
   test('is not left where its directory cannot be synced, so that it can be made again', async () => {
     chmodSync(directory, WRITE_ONLY);

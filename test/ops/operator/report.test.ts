@@ -1,17 +1,17 @@
 /** What `check --out` writes: what helps to find a fault, and nothing that is secret. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { servicesStatus } from '../../../src/net/status/services.ts';
 import { explain } from '../../../src/ops/operator/health/findings.ts';
 import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
 import { madeUpCluster, madeUpWorker } from '../../harness/made-up-status.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 test('a report has what was found, but no text of errors that may quote commands, and no digests', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-report-'));
+  const directory = temporaryDirectory();
   const path = join(directory, 'report.json');
   const worker = madeUpWorker({
     notReady: 'HALTED: the state machine does not get past the entry at index 7 (TypeError: hunter2)',
@@ -30,18 +30,14 @@ test('a report has what was found, but no text of errors that may quote commands
     cluster: madeUpCluster({ workers: [worker] }),
     diskTimes: { a: { p50Micros: 64_000, maxMicros: 70_000 } },
   };
-  try {
-    await writeReport(path, verdict, null);
-    const text = readFileSync(path, 'utf8');
-    assert.ok(!text.includes('hunter2'), text);
-    const { version, findings, cluster, diskTimes } = JSON.parse(text);
-    assert.match(version, /^\d+\.\d+\.\d+/);
-    assert.equal(findings[0].code, 'slow-disk');
-    assert.equal(cluster.workers[0].notReady, 'HALTED');
-    assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.figures.count], [3, 3]);
-    assert.equal(diskTimes.a.p50Micros, 64_000);
-    await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  await writeReport(path, verdict, null);
+  const text = readFileSync(path, 'utf8');
+  assert.ok(!text.includes('hunter2'), text);
+  const { version, findings, cluster, diskTimes } = JSON.parse(text);
+  assert.match(version, /^\d+\.\d+\.\d+/);
+  assert.equal(findings[0].code, 'slow-disk');
+  assert.equal(cluster.workers[0].notReady, 'HALTED');
+  assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.figures.count], [3, 3]);
+  assert.equal(diskTimes.a.p50Micros, 64_000);
+  await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
 });

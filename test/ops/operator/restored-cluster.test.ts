@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import {
   createCluster,
   firstEntry,
@@ -13,21 +13,20 @@ import {
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
-import { temporary } from '../../cli/program.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
 
-const folder = temporary();
-after(() => folder.remove());
+const folder = temporaryDirectory();
 const OPTIONS = { allowBuffered: true };
 const backup = { clusterId: 'ab'.repeat(16), ...sourceOf() };
 const { index, term } = backup.snapshot.id;
 const made = createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]);
 
 test('the first log entry lies far beyond those of the old cluster, and names the new members', async () => {
-  const path = join(folder.path, 'cluster.json');
+  const path = join(folder, 'cluster.json');
   await writeClusterFile(path, restoredFrom(made, backup));
   const cluster = await readClusterFile(path);
-  const directory = join(folder.path, 'a');
+  const directory = join(folder, 'a');
   await formatFromSnapshot(cluster, 'a', directory, backup, OPTIONS);
   await OfflineJournal.withAll([directory], true, async ([opened]) => {
     const { log, snapshots } = await StoppedScribe.of(opened!);
@@ -54,7 +53,7 @@ test('a backup from a clock that stood at 1970 leaves indexes that can name a se
 });
 
 test('no scribe begins without the snapshot, or with another one', async () => {
-  const directory = join(folder.path, 'refused');
+  const directory = join(folder, 'refused');
   const cluster = restoredFrom(made, backup);
   await assert.rejects(formatScribe(cluster, 'a', directory, OPTIONS), { code: 'BAD_OPTION', message: /--snapshot/ });
   const other = { ...backup, ...sourceOf({}, BLOCKS.slice(1)) };

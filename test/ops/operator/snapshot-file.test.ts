@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { readSnapshotFile, writeSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
 import { checkPiece, piecesOf } from '../../../src/wire/packs/pack.ts';
-import { temporary } from '../../cli/program.ts';
 import { ROOT } from '../../harness/root.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { bitFlips, prefixes } from '../../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
 
@@ -16,11 +16,10 @@ const CLUSTER = '00112233445566778899aabbccddeeff';
 const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v2.hex');
 const GOLDEN_WITH_PACKS = GOLDEN.replace('-v2.hex', '-v3.hex');
 const golden = (path = GOLDEN): Buffer => Buffer.from(readFileSync(path, 'ascii').replaceAll(/\s/g, ''), 'hex');
-const folder = temporary();
-after(() => folder.remove());
+const folder = temporaryDirectory();
 
 test('a snapshot is written and read as committed, and never over a file', async () => {
-  const path = join(folder.path, 'backup');
+  const path = join(folder, 'backup');
   await writeSnapshotFile(path, CLUSTER, sourceOf());
   assert.deepEqual(readFileSync(path), golden());
   const read = await readSnapshotFile(path);
@@ -31,7 +30,7 @@ test('a snapshot is written and read as committed, and never over a file', async
 });
 
 test('a snapshot with a pack is written and read as committed', async () => {
-  const path = join(folder.path, 'with-pack');
+  const path = join(folder, 'with-pack');
   const name = { clusterId: CLUSTER, id: 41 };
   async function* pieces() {
     for (const piece of piecesOf(name, [Buffer.from('records')])) yield checkPiece(name, piece);
@@ -45,7 +44,7 @@ test('a snapshot with a pack is written and read as committed', async () => {
 });
 
 test('nothing is left of a file whose snapshot could not be read to its end', async () => {
-  const before = readdirSync(folder.path);
+  const before = readdirSync(folder);
   const lost = {
     ...sourceOf(),
     async *blocks() {
@@ -53,12 +52,12 @@ test('nothing is left of a file whose snapshot could not be read to its end', as
       throw new ScriptoriumError('CONNECTION_LOST', 'the scribe has gone');
     },
   };
-  await assert.rejects(writeSnapshotFile(join(folder.path, 'lost'), CLUSTER, lost), { code: 'CONNECTION_LOST' });
-  assert.deepEqual(readdirSync(folder.path), before);
+  await assert.rejects(writeSnapshotFile(join(folder, 'lost'), CLUSTER, lost), { code: 'CONNECTION_LOST' });
+  assert.deepEqual(readdirSync(folder), before);
 });
 
 test('a file is refused if it is cut, longer or changed in one bit', async () => {
-  const path = join(folder.path, 'damaged');
+  const path = join(folder, 'damaged');
   const refused = async (bytes: Uint8Array, what: string): Promise<void> => {
     writeFileSync(path, bytes);
     await assert.rejects(readSnapshotFile(path), { code: /^(BAD_SNAPSHOT|BAD_OPTION|UNSUPPORTED_FORMAT)$/ }, what);
@@ -69,6 +68,6 @@ test('a file is refused if it is cut, longer or changed in one bit', async () =>
   const withPack = golden(GOLDEN_WITH_PACKS);
   for (let cut = 1; cut < 32; cut++) await refused(withPack.subarray(0, -cut), `${cut} bytes less`);
   for (const { bytes, bit } of bitFlips(withPack)) if (bit % 19 === 0) await refused(bytes, `bit ${bit} with a pack`);
-  await assert.rejects(readSnapshotFile(join(folder.path, 'absent')), { code: 'BAD_OPTION' });
-  await assert.rejects(readSnapshotFile(folder.path), { code: 'IO_ERROR' });
+  await assert.rejects(readSnapshotFile(join(folder, 'absent')), { code: 'BAD_OPTION' });
+  await assert.rejects(readSnapshotFile(folder), { code: 'IO_ERROR' });
 });

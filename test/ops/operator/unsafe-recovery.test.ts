@@ -21,7 +21,8 @@ import { decodeBatch, encodeConfigurationBatch } from '../../../src/wire/batch/b
 import { run, start } from '../../cli/program.ts';
 import { alter } from '../../e2e/inspection.ts';
 import { mountMemory } from '../../harness/mount.ts';
-import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { makeBatch, SEGMENT_BYTES, TestJournal } from '../../storage/temporary.ts';
 import { allOf, BLOCKS, coverStart, sourceOf } from './snapshot-sources.ts';
 
 const MEBIBYTE = 1 << 20;

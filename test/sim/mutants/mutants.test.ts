@@ -30,8 +30,7 @@ function* seedsFor(mutant: string): Generator<number> {
 describe('mutants', () => {
   for (const mutant of TRIED) {
     test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
-      const { cores, remove } = await loadPatched(mutant.patches);
-      context.after(remove);
+      const cores = await loadPatched(mutant.patches);
       const run = mutant.run ?? runSeed;
       const others = new Set<string>();
       for (const seed of seedsFor(mutant.name)) {

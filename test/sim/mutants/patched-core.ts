@@ -2,10 +2,10 @@
  * The machines of a copy of the compiled core with something changed in it: a known bug put in, or its private fields opened so
  * that a checker can copy and compare states. The copy is the shipped code but for that; the shipped code has no switches.
  */
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import type { Cores } from '../cores.ts';
 
 export interface Patch {
@@ -30,25 +30,19 @@ const COPIED = [
 ];
 const ADDON = new URL('../../../src/base/addon/addon.js', import.meta.url);
 
-/** Make the changes in a folder of their own and load what is there; call `remove` when done. */
-async function loadChanged(change: (folder: string) => void): Promise<{ cores: Cores; remove: () => void }> {
-  const folder = mkdtempSync(join(tmpdir(), 'scriptorium-core-'));
-  const remove = (): void => rmSync(folder, { recursive: true });
-  try {
-    for (const path of COPIED)
-      cpSync(new URL(`../../../src/${path}`, import.meta.url), join(folder, path), { recursive: true });
-    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    mkdirSync(join(folder, 'base', 'addon'));
-    writeFileSync(join(folder, 'base', 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
-    change(folder);
-    const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
-    const files = ['core/scribe/core.js', 'core/worker/core.js', 'node/scribe/driver.js', 'node/worker/driver.js'];
-    const loaded = await Promise.all(files.map(load));
-    return { cores: Object.assign({}, ...loaded) as Cores, remove };
-  } catch (error) {
-    remove();
-    throw error;
-  }
+/** Make the changes in a folder of their own and load what is there. */
+async function loadChanged(change: (folder: string) => void): Promise<Cores> {
+  const folder = temporaryDirectory();
+  for (const path of COPIED)
+    cpSync(new URL(`../../../src/${path}`, import.meta.url), join(folder, path), { recursive: true });
+  writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
+  mkdirSync(join(folder, 'base', 'addon'));
+  writeFileSync(join(folder, 'base', 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
+  change(folder);
+  const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
+  const files = ['core/scribe/core.js', 'core/worker/core.js', 'node/scribe/driver.js', 'node/worker/driver.js'];
+  const loaded = await Promise.all(files.map(load));
+  return Object.assign({}, ...loaded) as Cores;
 }
 
 /** A patch that does not match exactly once is refused: no mutant silently becomes the original. */
@@ -61,11 +55,11 @@ export function applyPatches(folder: string, patches: readonly Patch[]): void {
   }
 }
 
-export const loadPatched = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
+export const loadPatched = (patches: readonly Patch[]): Promise<Cores> =>
   loadChanged((folder) => applyPatches(folder, patches));
 
 /** Loads the patched code, with every private field `#name` made the public field `_name`. */
-export const loadOpened = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
+export const loadOpened = (patches: readonly Patch[]): Promise<Cores> =>
   loadChanged((folder) => {
     applyPatches(folder, patches);
     for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) =>

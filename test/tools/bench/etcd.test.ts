@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
 import { missing } from '../../../src/tools/cluster/command.ts';
-import { temporary } from '../../cli/program.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 test('etcd stores single puts and batches', { skip: missing('etcd') }, async () => {
-  const folder = temporary();
-  const etcd = await startEtcd(folder.path, async () => folder.remove());
+  const folder = temporaryDirectory();
+  const etcd = await startEtcd(folder, async () => {});
   const put = (first: number, batch: number, valueBytes: number): Promise<unknown> =>
     etcd.target({ batch, valueBytes, entropy: 0 }).caller()(first, performance.now());
   try {

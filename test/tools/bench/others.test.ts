@@ -1,36 +1,35 @@
 /** The stores that are measured beside the log: they take its load, leave nothing behind, or say why they cannot. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { ratiosOf, rowsOf } from '../../../src/tools/bench/run-table.ts';
 import { openOther } from '../../../src/tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
-import { temporary } from '../../cli/program.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { madeUpRun, madeUpStep } from './made-up-run.ts';
 
-const folder = temporary();
-after(() => folder.remove());
+const folder = temporaryDirectory();
 
 for (const name of ['lmdb', 'level'] as const)
   test(`${name} takes single entries and batches, and its files are removed`, async () => {
-    const subject = await openOther(name, folder.path);
+    const subject = await openOther(name, folder);
     for (const batch of [1, 10]) {
       const target = subject.target({ batch, valueBytes: 64, entropy: 1 });
       await target.caller()(0, performance.now());
     }
     await subject.close();
-    assert.deepEqual(readdirSync(folder.path), []);
+    assert.deepEqual(readdirSync(folder), []);
   });
 
 test('a store that is not installed is unavailable, and nothing else', async () => {
   const { PATH } = process.env;
-  process.env.PATH = folder.path;
+  process.env.PATH = folder;
   try {
-    await assert.rejects(openOther('redis', folder.path), Unavailable);
+    await assert.rejects(openOther('redis', folder), Unavailable);
   } finally {
     process.env.PATH = PATH;
   }
-  assert.deepEqual(readdirSync(folder.path), []);
+  assert.deepEqual(readdirSync(folder), []);
 });
 
 test('each store stands below the load that it shares, with a ratio', () => {

@@ -1,22 +1,21 @@
 /** The latency to a reader counts from when a call was due, and hides no call that the reader did not get. */
 
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { Reader } from '../../../src/tools/bench/reader.ts';
 import { journalSubject } from '../../../src/tools/bench/subjects/journal.ts';
 import type { Follow } from '../../../src/tools/load/subject.ts';
-import { temporary } from '../../cli/program.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
-const folder = temporary();
-after(() => folder.remove());
+const folder = temporaryDirectory();
 
 const CALLS = { batch: 3, valueBytes: 64, entropy: 1 };
 const MINUTE_MILLIS = 60_000;
 
 /** Makes two calls to a journal. The first was due before the measurement, the second a minute before it was made. */
 async function measureTwoCalls(change: (follow: Follow) => Follow) {
-  const subject = await journalSubject({ parentDirectory: folder.path, allowBuffered: true, verify: false });
+  const subject = await journalSubject({ parentDirectory: folder, allowBuffered: true, verify: false });
   const reader = new Reader(change(subject.follow!));
   try {
     const call = reader.watch(subject.target(CALLS), CALLS).caller();

@@ -3,15 +3,14 @@ import assert from 'node:assert/strict';
 import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 function child(context: TestContext, program: string) {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const script = join(scratch.path, 'child.mjs');
+  const scratch = temporaryDirectory();
+  const script = join(scratch, 'child.mjs');
   writeFileSync(script, program);
-  return { name: 'child', program: script, logFile: join(scratch.path, 'child.log') };
+  return { name: 'child', program: script, logFile: join(scratch, 'child.log') };
 }
 
 test('a child whose log was removed may end: that ends nobody else', async (context) => {

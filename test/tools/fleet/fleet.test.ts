@@ -2,24 +2,23 @@
 import assert from 'node:assert/strict';
 import { chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
 import { tarOf } from '../../../src/tools/fleet/release.ts';
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const AWFUL = `it's "a" $(b) \`c\` %i \\n; * é`;
-const scratch = scratchDirectory();
-after(() => scratch.remove());
+const scratch = temporaryDirectory();
 
-const fleet = new Fleet(scratch.path, {
+const fleet = new Fleet(scratch, {
   schema: 1,
   fleetId: '0123456789ab',
   phase: 'formed',
-  directory: join(scratch.path, AWFUL),
+  directory: join(scratch, AWFUL),
   port: 7101,
   sshConfiguration: null,
   hosts: ['vm1', 'vm2'].map((name) => ({ name, address: name, listen: name, user: 'root', usesSystemd: true })),
@@ -29,7 +28,7 @@ const printedBy = async (script: string): Promise<string> => (await runCommand('
 
 test('any text stays one word, and gets into a file as it is', async () => {
   assert.equal(await printedBy(sh`printf '[%s]' ${AWFUL} ${['', '-n', 'a\nb']}`), `[${AWFUL}][][-n][a\nb]`);
-  const path = join(scratch.path, 'put', AWFUL);
+  const path = join(scratch, 'put', AWFUL);
   await printedBy(putFile(path, `${AWFUL}\n`));
   assert.equal(readFileSync(path, 'utf8'), `${AWFUL}\n`);
 });
@@ -56,15 +55,15 @@ test('tar reads the archive, also with long paths and with files that fill their
     path: `${'node_modules/'.repeat(4 * at)}file`,
     content: Buffer.alloc(bytes, 'x'),
   }));
-  const archive = join(scratch.path, 'release.tar');
+  const archive = join(scratch, 'release.tar');
   writeFileSync(archive, tarOf(files));
-  assert.deepEqual(await runCommand('tar', '-xf', archive, '-C', scratch.path), { code: 0, stdout: '', stderr: '' });
-  for (const { path, content } of files) assert.deepEqual(readFileSync(join(scratch.path, path)), content);
+  assert.deepEqual(await runCommand('tar', '-xf', archive, '-C', scratch), { code: 0, stdout: '', stderr: '' });
+  for (const { path, content } of files) assert.deepEqual(readFileSync(join(scratch, path)), content);
 });
 
 test('systemd accepts the units', { skip: missing('systemd-analyze') }, async () => {
   const paths = fleet.serversOn(fleet.hosts[0]!).map((server) => {
-    const path = join(scratch.path, unitNameOf(fleet, server));
+    const path = join(scratch, unitNameOf(fleet, server));
     writeFileSync(path, unitOf(server));
     return path;
   });

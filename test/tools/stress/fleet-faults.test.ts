@@ -5,7 +5,6 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
@@ -13,15 +12,15 @@ import type { FaultName } from '../../../src/tools/stress/faults.ts';
 import { UNLESS_REMOVED, whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 
 /** This machine, with a shell in place of ssh. */
 const hostAt = (root: string): Host =>
   ({ name: 'here', root, run: (script: string) => runCommand('sh', '-c', script) }) as unknown as Host;
 
 function scratchHost(context: TestContext): Host {
-  const scratch = scratchDirectory();
-  context.after(scratch.remove);
-  return hostAt(scratch.path);
+  const scratch = temporaryDirectory();
+  return hostAt(scratch);
 }
 
 test('a fault that fails half way is undone, and names its host', async (context) => {

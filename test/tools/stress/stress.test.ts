@@ -6,14 +6,13 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
-test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const out = join(scratch.path, 'results');
+test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async () => {
+  const scratch = temporaryDirectory();
+  const out = join(scratch, 'results');
   const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out-dir', out];
   const { code, stdout, stderr } = await scriptorium('stress', ...args);
   assert.equal(code, 0, stdout + stderr);
@@ -39,10 +38,9 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 
-test('streams and consumer groups, while all servers are killed: valid, and records were in packs', async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const out = join(scratch.path, 'results');
+test('streams and consumer groups, while all servers are killed: valid, and records were in packs', async () => {
+  const scratch = temporaryDirectory();
+  const out = join(scratch, 'results');
   const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workloads', 'streams,groups'];
   const { code, stdout, stderr } = await scriptorium('stress', ...args, '--out-dir', out);
   assert.equal(code, 0, stdout + stderr);
@@ -59,10 +57,9 @@ const FAULTS_BY_WORKLOAD = {
 
 for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
   test(`${workloads} under ${faults.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async (context) => {
-    const scratch = scratchDirectory();
-    context.after(() => scratch.remove());
+    const scratch = temporaryDirectory();
     const length = budget(['--seconds', '1', '--seed', '7'], ['--seconds', String(SOAK_MINUTES * 60)]);
-    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', join(scratch.path, 'results')];
+    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', join(scratch, 'results')];
     const { code, stdout, stderr } = await scriptorium('stress', ...length, ...args);
     context.diagnostic(stderr);
     assert.equal(code, 0, stdout + stderr);

@@ -14,16 +14,15 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import { Credentials } from '../../../../src/net/tls/credentials.ts';
 import { createAuthority, issueCertificate } from '../../../../src/net/tls/issue.ts';
 import { scriptorium } from '../../../../src/tools/cluster/command.ts';
-import { scratchDirectory } from '../../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { closing, headOf, LIBRARIES, openHttp, send } from './ports.ts';
 
 const shop = newToken('shop', { read: ['orders/', 'news'], write: ['orders/'] });
 const other = newToken('other', { read: [''], write: [] });
 
 function withTokens(context: TestContext) {
-  const { path: directory, remove } = scratchDirectory();
-  context.after(remove);
+  const directory = temporaryDirectory();
   const tokens = join(directory, 'tokens.json');
   writeFileSync(tokens, formatTokenFile([shop.entry, other.entry]));
   return { directory, tokens };

@@ -18,7 +18,8 @@ import type { RestoreOptions } from '../../../../src/ops/operator/archive/restor
 import { type ClusterFile, createCluster } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { makeCluster, restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import { createRig } from '../../../harness/cluster.ts';
-import { SEGMENT_BYTES, temporaryDirectory } from '../../../storage/temporary.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { SEGMENT_BYTES } from '../../../storage/temporary.ts';
 
 const HOST = '127.0.0.1';
 export const FORMAT = { segmentBytes: SEGMENT_BYTES };

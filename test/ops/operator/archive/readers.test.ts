@@ -11,7 +11,7 @@ import { withClusterHistory } from '../../../../src/ops/operator/control/log-sou
 import { replay } from '../../../../src/ops/operator/control/replay.ts';
 import { makeCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
-import { temporaryDirectory } from '../../../storage/temporary.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { damage, FORMAT, filesOf, LIST, newCluster, startCluster } from './archived.ts';
 
 test('readers of a cluster that has dropped its log', async (context) => {

@@ -15,7 +15,7 @@ import { verifyArchive } from '../../../../src/ops/operator/archive/verify.ts';
 import { withDirectoryHistory } from '../../../../src/ops/operator/control/log-source.ts';
 import { firstEntry, readClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { encodeSkipBatch } from '../../../../src/wire/batch/batch.ts';
-import { temporaryDirectory } from '../../../storage/temporary.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { archivedCluster, damage, FORMAT, filesOf, restore, startCluster } from './archived.ts';
 
 /** Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. */
