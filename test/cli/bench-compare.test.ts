@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
-import { run } from './program.ts';
+import { succeed } from './program.ts';
 
 const folder = temporaryDirectory();
 
@@ -18,12 +19,12 @@ const reportOf = (name: string, millis: number): string => {
 
 test('a regression ends with 5 if a condition names it, and a report of something else with 2', async () => {
   const [before, slower] = [reportOf('before.json', 10), reportOf('after.json', 15)];
-  const failed = await run('bench', 'compare', before, slower, '--fail-if', 'p99>+10%');
+  const failed = await scriptorium('bench', 'compare', before, slower, '--fail-if', 'p99>+10%');
   assert.equal(failed.code, 5, failed.stderr);
   assert.match(failed.stdout, /^64 at once, p99 +10\.2 ms +15\.2 ms +\+49\.\d % .* slower$/m);
   assert.match(failed.stdout, /^holds for 64 at once: p99>\+10%$/m);
-  assert.equal((await run('bench', 'compare', before, before, '--fail-if', 'p99>+10%')).code, 0);
-  const refused = await run('bench', 'compare', before, import.meta.filename);
+  await succeed('bench', 'compare', before, before, '--fail-if', 'p99>+10%');
+  const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
   assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench-compare\.test\.js is not a report/);
   assert.equal(refused.code, 2);
 });

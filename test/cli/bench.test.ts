@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { run } from './program.ts';
+import { succeed } from './program.ts';
 
 const folder = temporaryDirectory();
 
@@ -14,8 +14,7 @@ test('bench reads back everything, and writes the reports that it is asked for',
     join(folder, `run.${kind}`),
   ]);
   const load = ['--workload', 'journal', '--outstanding', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
-  const { code, stdout, stderr } = await run('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
-  assert.equal(code, 0, stdout + stderr);
+  const stdout = await succeed('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
   const [, found, written] = /^writes +none failed; ([\d,]+) of ([\d,]+) acknowledged writes found/m.exec(stdout) ?? [];
   assert.ok(found !== undefined && found !== '0' && found === written, stdout);
   assert.deepEqual(readdirSync(folder).sort(), ['run.hlog', 'run.html', 'run.json']);

@@ -3,26 +3,25 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { run } from './program.ts';
+import { succeed } from './program.ts';
 
 describe('certificates', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
   const file = join(cluster, 'cluster.json');
   const certificate = async (...args: readonly string[]): Promise<string> => {
-    const { code, stdout, stderr } = await run('certificate', ...args, '--cluster', file);
-    assert.equal(code, 0, stderr);
-    return stdout;
+    return await succeed('certificate', ...args, '--cluster', file);
   };
 
   test('init makes them where a scribe is on another host, and says what it means to have none', async () => {
     const scribes = ['--scribe', 'a=db-1.example:7101'];
-    assert.equal((await run('init', '--dir', cluster, ...scribes)).code, 0);
+    await succeed('init', '--dir', cluster, ...scribes);
     for (const directory of [join(cluster, 'a', 'tls'), join(cluster, 'tls')])
       assert.deepEqual(readdirSync(directory).sort(), ['ca.crt', 'revoked', 'tls.crt', 'tls.key']);
 
-    const open = await run('init', '--dir', join(folder, 'open'), ...scribes, '--insecure');
+    const open = await scriptorium('init', '--dir', join(folder, 'open'), ...scribes, '--insecure');
     assert.match(open.stderr, /no certificates: .*--insecure/);
     assert.equal(existsSync(join(folder, 'open', 'ca')), false);
   });

@@ -5,12 +5,18 @@ import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { run } from './program.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 
 test('demo kills the leader, finds everything again and cleans up', { timeout: 120_000 }, async () => {
   const left = (): string[] => readdirSync(tmpdir()).filter((name) => /^scriptorium-\w{6}$/.test(name));
   const before = left();
-  const { code, stdout, stderr } = await run('demo', '--seconds', '4', '--base-port', String(await reservePortBlock()));
+  const { code, stdout, stderr } = await scriptorium(
+    'demo',
+    '--seconds',
+    '4',
+    '--base-port',
+    String(await reservePortBlock()),
+  );
   assert.equal(code, 0, stdout + stderr);
   assert.match(stderr, /kill -9 \d+ \(w\d, the leader\)/);
   const figure = (name: string): number =>

@@ -13,9 +13,10 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { firstLine, run, start, startWith } from './program.ts';
+import { firstLine, start, startWith, succeed } from './program.ts';
 
 interface Ready {
   readonly ready: true;
@@ -61,7 +62,7 @@ describe('by hand', { timeout: 60_000 }, () => {
     };
     try {
       const scribes = ids.map((id, position) => `${id}=${addresses[position]}`).join(',');
-      const { stdout } = await run('init', '--json', '--dir', cluster, '--scribe', scribes);
+      const { stdout } = await scriptorium('init', '--json', '--dir', cluster, '--scribe', scribes);
       const { clusterId } = JSON.parse(stdout);
       for (const id of ids) await serve('scribe', '--dir', join(cluster, id));
       const listen = `127.0.0.1:${port + 20}`;
@@ -77,10 +78,10 @@ describe('by hand', { timeout: 60_000 }, () => {
         admin: null,
       });
       assert.equal((await awaitLeader([listen])).workerId, 'hand');
-      const told = JSON.parse((await run('status', '--json', '--scribes', addresses.join(','))).stdout);
+      const told = JSON.parse((await scriptorium('status', '--json', '--scribes', addresses.join(','))).stdout);
       assert.deepEqual([told.clusterId, told.leader, told.workers.length], [clusterId, 'hand', 1]);
       const nobody = `127.0.0.1:${port + 30}`;
-      const named = await run('status', '--scribes', addresses.join(','), '--workers', nobody);
+      const named = await scriptorium('status', '--scribes', addresses.join(','), '--workers', nobody);
       assert.match(named.stdout, new RegExp(`^${nobody} +unreachable$`, 'm'));
     } finally {
       await Promise.all(
@@ -107,7 +108,7 @@ describe('dev', { timeout: 120_000 }, () => {
     dev = start('dev', '--json', '--dir', directory, ...flags);
     ready = JSON.parse(await firstLine(dev));
   };
-  const status = async () => JSON.parse((await run('status', '--json', '--cluster', file)).stdout);
+  const status = async () => JSON.parse((await scriptorium('status', '--json', '--cluster', file)).stdout);
 
   before(async () => {
     basePort = await reservePortBlock();
@@ -158,18 +159,18 @@ describe('dev', { timeout: 120_000 }, () => {
     for (const { admin } of ready.workers) assert.equal((await fetch(`http://${admin}/readyz`)).status, 200);
     const shown = (await (await fetch(`http://${ready.workers[0]!.admin}/cluster`)).json()) as OverviewText;
     assert.equal(shown.figures[0]?.value, told.leader);
-    const top = await run('top', '--once', '--cluster', file);
+    const top = await scriptorium('top', '--once', '--cluster', file);
     assert.match(top.stdout, new RegExp(`Leader +${told.leader} `));
   });
 
   test('a port that is taken ends a second cluster with 4, and nothing of it is left running', async () => {
-    const { code, stderr } = await run('dev', '--dir', join(folder, 'second'), '--base-port', String(basePort));
+    const { code, stderr } = await scriptorium('dev', '--dir', join(folder, 'second'), '--base-port', String(basePort));
     assert.equal(code, 4);
     assert.match(stderr, /^scriptorium: PORT_IN_USE: [abc]: [^\n]+\n$/);
   });
 
   test('a base port that is not the one of the directory is refused', async () => {
-    const { code, stderr } = await run('dev', '--dir', directory, '--base-port', String(basePort + 1));
+    const { code, stderr } = await scriptorium('dev', '--dir', directory, '--base-port', String(basePort + 1));
     assert.equal(code, 2);
     assert.match(stderr, new RegExp(`was made with base port ${basePort}, not ${basePort + 1}`));
   });
@@ -199,16 +200,15 @@ describe('dev', { timeout: 120_000 }, () => {
     await allGone(pidsOf(ready));
     await open();
     assert.ok((await status()).commitIndex >= commitIndex);
-    const compared = await run('verify', '--json', '--cluster', file);
-    assert.equal(compared.code, 0);
-    assert.equal(JSON.parse(compared.stdout).sound, true);
+    const compared = await succeed('verify', '--json', '--cluster', file);
+    assert.equal(JSON.parse(compared).sound, true);
   });
 
   test('bench drives it through a worker that does not lead, writes its report and leaves no key behind', async () => {
     const path = join(folder, 'report.json');
     const { leader } = await status();
     const workers = ready.workers.find(({ id }) => id !== leader)!.client;
-    const { code, stderr } = await run(
+    await succeed(
       'bench',
       '--workers',
       workers,
@@ -223,7 +223,6 @@ describe('dev', { timeout: 120_000 }, () => {
       '--out',
       path,
     );
-    assert.equal(code, 0, stderr);
     const report = JSON.parse(readFileSync(path, 'utf8'));
     assert.equal(report.schema, 4);
     assert.equal(report.steps[0].load.workload, 'set');
@@ -250,7 +249,7 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
         readFileSync(join(directory, 'a', 'segment-0000000000000001.log')).includes(KEY_VALUE_STORE.name) || undefined,
     );
   const takeSnapshot = async (directory: string): Promise<void> =>
-    assert.equal((await run('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'))).code, 0);
+    await succeed('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'));
 
   for (const [evidence, leave] of [
     ['log', logNamesMachine],

@@ -7,9 +7,10 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { certified, newAuthority } from '../net/tls/certified.ts';
-import { firstLine, run, start } from './program.ts';
+import { firstLine, start, succeed } from './program.ts';
 
 describe('directories', () => {
   const folder = temporaryDirectory();
@@ -19,7 +20,7 @@ describe('directories', () => {
 
   before(async () => {
     port = await reservePortBlock();
-    assert.equal((await run('init', '--dir', cluster, ...scribes())).code, 0);
+    await succeed('init', '--dir', cluster, ...scribes());
   });
 
   /** Every file below a directory with its content, to show that nothing was touched. */
@@ -35,8 +36,7 @@ describe('directories', () => {
       file.scribes.map((it: { scribeId: string }) => it.scribeId),
       ['a', 'b'],
     );
-    const { stdout, code } = await run('inspect', '--json', '--dir', join(cluster, 'a'));
-    assert.equal(code, 0);
+    const stdout = await succeed('inspect', '--json', '--dir', join(cluster, 'a'));
     const { identity, verdict, report } = JSON.parse(stdout);
     assert.deepEqual([identity.clusterId, identity.scribeId, verdict], [file.clusterId, 'a', 'clean']);
     assert.equal(report.batches, 1, 'the configuration is entry 1');
@@ -44,8 +44,7 @@ describe('directories', () => {
 
   test('probe-disk measures every mode and leaves the directory as it was', async () => {
     const before = contents(folder);
-    const { stdout, code } = await run('probe-disk', '--json', '--writes', '10', '--dir', folder);
-    assert.equal(code, 0);
+    const stdout = await succeed('probe-disk', '--json', '--writes', '10', '--dir', folder);
     const { rows } = JSON.parse(stdout);
     const working = rows.filter((row: { failure: string | null }) => row.failure === null);
     assert.deepEqual([...new Set(rows.map((row: { bytes: number }) => row.bytes))], [4096, 65536, 131072, 1048576]);
@@ -58,7 +57,7 @@ describe('directories', () => {
 
   test('init never formats over a cluster', async () => {
     const before = contents(cluster);
-    const { code, stderr } = await run('init', '--dir', cluster, ...scribes());
+    const { code, stderr } = await scriptorium('init', '--dir', cluster, ...scribes());
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]+\n$/);
     assert.deepEqual(contents(cluster), before);
@@ -67,7 +66,7 @@ describe('directories', () => {
   test('init never formats over a directory with anything in it', async () => {
     mkdirSync(join(folder, 'used', 'a'), { recursive: true });
     writeFileSync(join(folder, 'used', 'a', 'thesis.txt'), 'two years');
-    const { code, stderr } = await run('init', '--dir', join(folder, 'used'), ...scribes());
+    const { code, stderr } = await scriptorium('init', '--dir', join(folder, 'used'), ...scribes());
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]*used\/a[^\n]*\n$/);
     assert.deepEqual(readdirSync(join(folder, 'used', 'a')), ['thesis.txt']);
@@ -77,11 +76,11 @@ describe('directories', () => {
     const directory = join(folder, 'half');
     mkdirSync(join(directory, 'b'), { recursive: true });
     writeFileSync(join(directory, 'b', 'thesis.txt'), 'two years');
-    const { code, stderr } = await run('init', '--dir', directory, ...scribes());
+    const { code, stderr } = await scriptorium('init', '--dir', directory, ...scribes());
     assert.equal(code, 3, stderr);
     assert.deepEqual(readdirSync(directory, { recursive: true }).toSorted(), ['a', 'b', join('b', 'thesis.txt')]);
     rmSync(join(directory, 'b', 'thesis.txt'));
-    assert.equal((await run('init', '--dir', directory, ...scribes())).code, 0);
+    await succeed('init', '--dir', directory, ...scribes());
   });
 
   test('init --only makes the same scribe on another host, beside a certificate that is there already', async () => {
@@ -91,13 +90,13 @@ describe('directories', () => {
     cpSync(await certified(await newAuthority(), { clusterId, role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
       recursive: true,
     });
-    assert.equal((await run('init', '--cluster', file, '--only', 'b', '--dir', elsewhere)).code, 0);
+    await succeed('init', '--cluster', file, '--only', 'b', '--dir', elsewhere);
     const uuid = async (directory: string): Promise<string> =>
-      JSON.parse((await run('inspect', '--json', '--dir', directory)).stdout).identity.storageUuid;
+      JSON.parse((await scriptorium('inspect', '--json', '--dir', directory)).stdout).identity.storageUuid;
     assert.equal(await uuid(elsewhere), await uuid(join(cluster, 'b')));
-    assert.equal((await run('verify', '--dir', elsewhere)).code, 0);
+    await succeed('verify', '--dir', elsewhere);
     assert.deepEqual(readdirSync(join(elsewhere, 'tls')), ['ca.crt', 'tls.crt', 'tls.key']);
-    const { code, stderr } = await run('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
+    const { code, stderr } = await scriptorium('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
     assert.equal(code, 2);
     assert.match(stderr, /scribe z is not in the cluster file; it has a, b/);
   });
@@ -105,7 +104,7 @@ describe('directories', () => {
   test('a directory that is no journal is refused with 3', async () => {
     mkdirSync(join(folder, 'empty'));
     for (const args of [['scribe', '--listen', `127.0.0.1:${port}`], ['inspect'], ['verify']]) {
-      const { code, stderr } = await run(...args, '--dir', join(folder, 'empty'));
+      const { code, stderr } = await scriptorium(...args, '--dir', join(folder, 'empty'));
       assert.equal(code, 3, args[0]);
       assert.match(stderr, /^scriptorium: NOT_FORMATTED: [^\n]*empty[^\n]*\n$/);
     }
@@ -123,13 +122,17 @@ describe('directories', () => {
         dir: join(cluster, 'a'),
         admin: null,
       });
-      const second = await run('scribe', '--dir', join(cluster, 'a'), '--listen', `127.0.0.1:${port + 5}`);
+      const second = await scriptorium('scribe', '--dir', join(cluster, 'a'), '--listen', `127.0.0.1:${port + 5}`);
       assert.equal(second.code, 3);
       assert.match(second.stderr, new RegExp(`^scriptorium: LOCKED: [^\\n]*${scribe.pid}[^\\n]*\\n$`));
-      const other = await run('scribe', '--dir', join(cluster, 'b'), '--listen', `127.0.0.1:${port}`);
+      const other = await scriptorium('scribe', '--dir', join(cluster, 'b'), '--listen', `127.0.0.1:${port}`);
       assert.equal(other.code, 4);
       assert.match(other.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
-      assert.equal((await run('verify', '--dir', join(cluster, 'a'))).code, 0, 'a running scribe can be looked at');
+      assert.equal(
+        (await scriptorium('verify', '--dir', join(cluster, 'a'))).code,
+        0,
+        'a running scribe can be looked at',
+      );
     } finally {
       scribe.kill('SIGTERM');
     }
@@ -144,7 +147,7 @@ describe('directories', () => {
     await once(taken.listen(0, '127.0.0.1'), 'listening');
     const address = `127.0.0.1:${(taken.address() as AddressInfo).port}`;
     try {
-      const scribe = await run('scribe', '--dir', join(cluster, 'a'), '--admin', address);
+      const scribe = await scriptorium('scribe', '--dir', join(cluster, 'a'), '--admin', address);
       assert.equal(scribe.code, 4);
       assert.match(scribe.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
       const file = join(cluster, 'cluster.json');
@@ -154,7 +157,7 @@ describe('directories', () => {
         ['--admin', '--resp'],
       ] as const) {
         const more = [flag, address, free, `127.0.0.1:${port + 7}`];
-        const worker = await run('worker', '--cluster', file, '--id', 'w1', '--listen', listen, ...more);
+        const worker = await scriptorium('worker', '--cluster', file, '--id', 'w1', '--listen', listen, ...more);
         assert.equal(worker.code, 4);
         assert.match(worker.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
       }
@@ -174,7 +177,7 @@ describe('directories', () => {
       const bytes = Buffer.from(whole);
       bytes[block + byte]! ^= 1;
       writeFileSync(join(damaged, name), bytes);
-      const { code, stdout } = await run('verify', '--json', '--dir', damaged);
+      const { code, stdout } = await scriptorium('verify', '--json', '--dir', damaged);
       assert.equal(code, 5);
       return JSON.parse(stdout);
     };

@@ -6,8 +6,8 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { ROOT } from '../harness/root.ts';
-import { PROGRAM } from './program.ts';
 
 /** `scriptorium` where a shell takes it for a command, and its arguments up to a comment, a pipe or the like. */
 const COMMAND_LINE =

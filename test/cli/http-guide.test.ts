@@ -8,12 +8,12 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { missing } from '../../src/tools/cluster/command.ts';
+import { missing, scriptorium } from '../../src/tools/cluster/command.ts';
 import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { linkPackage, walkThrough } from './document-programs.ts';
-import { firstLine, run, start } from './program.ts';
+import { firstLine, start } from './program.ts';
 
 const folder = temporaryDirectory();
 let basePort = 0;
@@ -72,10 +72,10 @@ test(
 
 test('`dev --http-tokens` lets in only those who have a token', async (context) => {
   const file = join(folder, 'tokens.json');
-  const token = (await run('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
+  const token = (await scriptorium('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
   const port = await reservePortBlock();
   const flags = ['--dir', join(folder, 'guarded'), '--base-port', String(port), '--http-tokens', file];
-  assert.match((await run('dev', ...flags)).stderr, /it needs --machine scriptorium\/logs/);
+  assert.match((await scriptorium('dev', ...flags)).stderr, /it needs --machine scriptorium\/logs/);
   const guarded = start('dev', ...flags, '--scribe-count', '1', '--worker-count', '1', '--machine', 'scriptorium/logs');
   const closed = once(guarded, 'close');
   context.after(async () => {

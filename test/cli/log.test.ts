@@ -7,9 +7,11 @@ import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
 import { withLogs } from '../../src/cli/services/logs/reach-logs.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { startCluster, withCluster } from '../harness/cluster.ts';
-import { PROGRAM, run, start } from './program.ts';
+import { start } from './program.ts';
 
 let cluster: Cluster;
 before(async () => {
@@ -41,7 +43,7 @@ test('records pass through pipes in order, and a reader that leaves causes no er
 
 test('status names the largest log', async () => {
   await until('the summary', async () => {
-    const { stdout } = await run('status', '--cluster', cluster.clusterFile);
+    const { stdout } = await scriptorium('status', '--cluster', cluster.clusterFile);
     return /^2 named logs, 3\.2 MiB; largest copy \(1\.6 MiB\)/m.test(stdout) || undefined;
   });
 });
@@ -67,7 +69,7 @@ test('trim refuses mistakes, and drops nothing then', async () => {
 
 test('status shows the lag of a group', async () => {
   await until('the summary', async () => {
-    const { stdout } = await run('status', '--cluster', cluster.clusterFile);
+    const { stdout } = await scriptorium('status', '--cluster', cluster.clusterFile);
     return /^group sum of numbers: lag 100,000, 1 pending$/m.test(stdout) || undefined;
   });
 });
@@ -85,7 +87,7 @@ test('follow waits for a log, and goes on after its leader was killed', async (c
 
 test('a cluster without named logs is told apart', () =>
   withCluster({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
-    const { code, stderr } = await run('log', 'list', '--cluster', clusterFile);
+    const { code, stderr } = await scriptorium('log', 'list', '--cluster', clusterFile);
     assert.match(stderr, /^scriptorium: BAD_OPTION: these workers run .*, which has no named logs/);
     assert.equal(code, 2);
   }));

@@ -1,21 +1,11 @@
 /** Runs the `scriptorium` command as a process, the way a shell does. */
+import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-
-/** Compiled tests run from dist/test/cli. */
-export const PROGRAM = join(import.meta.dirname, '..', '..', 'src', 'cli', 'main.js');
-
-export interface Finished {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-/** Without the settings of whoever runs the tests. */
-const environment = (): NodeJS.ProcessEnv =>
-  Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SCRIPTORIUM_')));
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { type Finished, scriptorium } from '../../src/tools/cluster/command.ts';
+import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 
 /** Starts the command and leaves it running; its standard output is piped. */
 export const start = (...args: readonly string[]): ChildProcess => startWith({}, ...args);
@@ -26,20 +16,16 @@ export const startWith = (variables: NodeJS.ProcessEnv, ...args: readonly string
     env: { ...environment(), ...variables },
   });
 
-/** Runs the command to its end. */
-export async function run(...args: readonly string[]): Promise<Finished> {
-  const child = start(...args);
-  let stdout = '';
-  let stderr = '';
-  child.stdout?.setEncoding('utf8').on('data', (text: string) => {
-    stdout += text;
-  });
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    stderr += text;
-  });
-  const [code] = await once(child, 'close');
-  return { code, stdout, stderr };
+/** Runs the command, which must succeed. Returns its standard output. */
+export async function succeed(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await scriptorium(...args);
+  assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`);
+  return stdout;
 }
+
+/** Runs the command on a cluster, where it must succeed. Returns its standard output. */
+export const operate = ({ clusterFile }: Cluster, ...args: readonly string[]): Promise<string> =>
+  succeed(...args, '--cluster', clusterFile);
 
 /** Runs the command, and sends it SIGINT when a line on its standard error is matched by `begun`. */
 export async function interrupted(begun: RegExp, ...args: readonly string[]): Promise<Finished> {

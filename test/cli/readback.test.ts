@@ -10,11 +10,12 @@ import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { compareLogs } from '../../src/ops/operator/control/compare-logs.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { type LocalCluster, startLocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { Acknowledgements } from '../../src/tools/load/readback.ts';
 import { keyValueWorkload } from '../../src/tools/load/workload.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { run } from './program.ts';
+import { operate } from './program.ts';
 
 const ENTRIES = 200;
 
@@ -110,26 +111,25 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   });
 
   test('entries that a snapshot has replaced are counted apart', async () => {
-    const taken = await run('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
-    assert.equal(taken.code, 0, taken.stderr);
+    const taken = await operate(cluster, 'snapshot', 'take', '--compact');
     const acknowledgements = new Acknowledgements();
     for (const [sequence, index] of indexes.entries()) acknowledgements.add(index, sequence, 1);
     const file = await readClusterFile(cluster.clusterFile);
     const { found, inSnapshot } = await acknowledgements.readBack(file, command);
     assert.equal(found + inSnapshot, ENTRIES);
-    assert.ok(inSnapshot > 0, taken.stdout);
+    assert.ok(inSnapshot > 0, taken);
   });
 
   test('with one scribe of three, nothing is found on a majority and nothing is sound', async () => {
     cluster.process('b').kill('SIGKILL');
     await cluster.process('b').exited;
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), 0);
-    const { code, stdout } = await run('verify', '--cluster', cluster.clusterFile);
+    const { code, stdout } = await scriptorium('verify', '--cluster', cluster.clusterFile);
     assert.equal(code, 5);
     assert.match(stdout, /NOT sound/);
     cluster.process('a').kill('SIGKILL');
     await cluster.process('a').exited;
-    const nobody = await run('verify', '--cluster', cluster.clusterFile);
+    const nobody = await scriptorium('verify', '--cluster', cluster.clusterFile);
     assert.equal(nobody.code, 4, 'nothing was compared, so nothing was found wrong');
     assert.match(nobody.stderr, /^scriptorium: UNREACHABLE: nobody answers at .*nothing was compared\n$/);
   });

@@ -4,9 +4,10 @@ import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSyn
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
-import { run } from './program.ts';
+import { succeed } from './program.ts';
 
 const BATCHES = 5;
 const ENTRY_BYTES = 1000;
@@ -77,7 +78,7 @@ describe('repair', () => {
     directory: string,
     ...flags: readonly string[]
   ): Promise<{ told: Told; code: number | null }> => {
-    const { stdout, stderr, code } = await run('repair', '--json', '--dir', directory, ...flags);
+    const { stdout, stderr, code } = await scriptorium('repair', '--json', '--dir', directory, ...flags);
     assert.notEqual(stdout, '', stderr);
     return { told: JSON.parse(stdout), code };
   };
@@ -89,8 +90,7 @@ describe('repair', () => {
   };
 
   test('a healthy directory needs nothing', async () => {
-    const { stdout, code } = await run('repair', '--dir', healthy);
-    assert.equal(code, 0);
+    const stdout = await succeed('repair', '--dir', healthy);
     assert.match(stdout, /^verdict +clean\nto do +nothing: it opens by itself\n$/);
   });
 
@@ -127,10 +127,17 @@ describe('repair', () => {
       assert.deepEqual(told.cut?.keeps, [{ sublog: 0, tail: { index: BATCHES - 1, term: 1 } }]);
       assert.deepEqual(contents(directory), before);
     }
-    const table = await run('repair', '--dir', directory);
+    const table = await scriptorium('repair', '--dir', directory);
     assert.match(table.stdout, new RegExp(`cut +only on demand: --cut ${place} --apply\n`));
     assert.match(table.stdout, /loses .*entries 5 to 5 of sublog 0/);
-    const wrong = await run('repair', '--dir', directory, '--apply', '--cut', `${SEGMENT}:${last.offset + 4096}`);
+    const wrong = await scriptorium(
+      'repair',
+      '--dir',
+      directory,
+      '--apply',
+      '--cut',
+      `${SEGMENT}:${last.offset + 4096}`,
+    );
     assert.equal(wrong.code, 2);
     assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
     assert.deepEqual(contents(directory), before);
@@ -168,7 +175,7 @@ describe('repair', () => {
   test('S41: a directory that is open is left alone', async () => {
     const directory = damaged(() => {});
     const { journal } = await TestJournal.open(directory);
-    const { code, stderr } = await run('repair', '--apply', '--dir', directory);
+    const { code, stderr } = await scriptorium('repair', '--apply', '--dir', directory);
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: LOCKED: [^\n]+\n$/);
     await journal.close();

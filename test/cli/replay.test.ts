@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { run } from './program.ts';
 
 const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');
 /** As the counter, but it counts in doubles, and refuses what is negative. */
@@ -31,7 +31,7 @@ test('M08: replay finds where new code answers an old log differently, from a ru
           () => 0,
         ),
       );
-    const replay = (...flags: string[]) => run('replay', '--json', '--machine', ...flags);
+    const replay = (...flags: string[]) => scriptorium('replay', '--json', '--machine', ...flags);
 
     const same = await replay(COUNTER, '--baseline', COUNTER, '--cluster', cluster.clusterFile);
     assert.equal(same.code, 0, same.stderr);

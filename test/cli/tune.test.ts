@@ -11,7 +11,7 @@ import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Overrides } from '../../src/tools/tune/running-subject.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { interrupted, run } from './program.ts';
+import { interrupted, operate, succeed } from './program.ts';
 
 describe('tune', () => {
   const folder = temporaryDirectory();
@@ -20,8 +20,7 @@ describe('tune', () => {
   test('prints loads, a choice with its reasons and what to paste, and removes its cluster', async () => {
     const files = ['tune.html', 'tune.json'].map((name) => join(folder, name));
     const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
-    const { code, stdout, stderr } = await run(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
-    assert.equal(code, 0, stderr);
+    const stdout = await succeed(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
     assert.match(stdout, /^→ +[\d,]+ +[\d,]+ +[\d,]+\/s +[\d.]+ [µm]?s +[\d.]+ [µm]?s$/m);
     assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ commands? each\./m);
     assert.match(stdout, /^[\d,]+ calls? in flight: /m);
@@ -68,8 +67,7 @@ test('on a running cluster, tune renews its changes and takes them back, and pri
     await overrides.close();
     assert.equal(await overrideOf(worker), null);
 
-    const { code, stdout, stderr } = await run('tune', '--cluster', cluster.clusterFile, '--seconds', '3');
-    assert.equal(code, 0, stderr);
+    const stdout = await operate(cluster, 'tune', '--seconds', '3');
     assert.match(stdout, /\(leads\) .* same host$/m);
     assert.match(stdout, /^\[worker\]\n.+\n\[scribe\]\n.+$/m);
     assert.deepEqual([await overrideOf(worker), await overrideOf(scribe)], [null, null]);

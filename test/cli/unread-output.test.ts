@@ -9,9 +9,9 @@ import { test } from 'node:test';
 import { LineOutput } from '../../src/base/line-output.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
-import { environment } from '../../src/tools/cluster/server-process.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { PROGRAM, run } from './program.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
 
@@ -40,7 +40,7 @@ async function serveWith(output: 'pipe' | number): Promise<void> {
   const port = await reservePortBlock();
   const directory = join(folder, 'cluster');
   const listen = `127.0.0.1:${port + 20}`;
-  await run('init', '--dir', directory, '--scribe', `a=127.0.0.1:${port}`);
+  await scriptorium('init', '--dir', directory, '--scribe', `a=127.0.0.1:${port}`);
   const stdio: SpawnOptions['stdio'] = ['ignore', output, output, 'ipc'];
   const serve = async (...args: string[]) => {
     const child = spawn(process.execPath, [PROGRAM, ...args, '--log-level', 'debug'], { stdio, env: environment() });

@@ -6,8 +6,9 @@ import { describe, test } from 'node:test';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { loadCommands } from '../../src/cli/commands/index.ts';
 import { parseCommandLine } from '../../src/cli/program.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { run } from './program.ts';
+import { succeed } from './program.ts';
 
 const commands = await loadCommands();
 
@@ -22,8 +23,7 @@ describe('usage', () => {
 
   test('--version, and --help with the commands in groups, end with 0', async () => {
     assert.match(await runHere('--version'), /^\d+\.\d+\.\d+$/);
-    const { code, stdout } = await run('--help');
-    assert.equal(code, 0);
+    const stdout = await succeed('--help');
     const listed = stdout.slice(stdout.indexOf('Run:'), stdout.indexOf('Help:')).match(/^(?: {2})?\S+/gm)!;
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
@@ -34,13 +34,13 @@ describe('usage', () => {
   });
 
   test('no command prints the help and ends with 2', async () => {
-    const { code, stdout } = await run();
+    const { code, stdout } = await scriptorium();
     assert.equal(code, 2);
     assert.match(stdout, /Usage: scriptorium/);
   });
 
   test('a refusal is one line, and ends with 2: a disk to measure that is not there', async () => {
-    const { code, stdout, stderr } = await run('bench', '--dir', join(folder, 'none'));
+    const { code, stdout, stderr } = await scriptorium('bench', '--dir', join(folder, 'none'));
     assert.match(
       stderr,
       /^scriptorium: BAD_OPTION: cannot make .*none\/scriptorium-…: the directory it is to be in does not exist\n$/,
@@ -172,8 +172,7 @@ describe('usage', () => {
     });
 
   test('--print-config says where each setting comes from and does nothing', async () => {
-    const { code, stdout } = await run('dev', '--worker-count', '3', '--print-config', '--dir', join(folder, 'none'));
-    assert.equal(code, 0);
+    const stdout = await succeed('dev', '--worker-count', '3', '--print-config', '--dir', join(folder, 'none'));
     assert.match(stdout, /^worker-count = 3 {2}# flag$/m);
     assert.match(stdout, /^transport = "auto" {2}# default$/m);
     assert.equal(existsSync(join(folder, 'none')), false);

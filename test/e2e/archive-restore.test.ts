@@ -13,6 +13,7 @@ import { committedCommands } from '../../src/ops/operator/control/committed-comm
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate } from '../cli/program.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, withEngine } from './engine/servers.ts';
@@ -34,9 +35,8 @@ async function archiveOf(
       await live(cluster, archive);
       const end = await commitIndexOf(cluster);
       await until('the archive', async () => (await archive.list()).segments.find(({ lastIndex }) => lastIndex >= end));
-      const verified = await scriptorium('archive', 'verify', '--cluster', cluster.clusterFile);
-      assert.equal(verified.code, 0, verified.stdout + verified.stderr);
-      assert.match(verified.stdout, /can be restored: from entry 1 /);
+      const verified = await operate(cluster, 'archive', 'verify');
+      assert.match(verified, /can be restored: from entry 1 /);
     },
   );
   return url;
@@ -72,14 +72,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   let index = 0;
   const url = await archiveOf({ ...SMALL, tls: true, machine: writeTill(1) }, async (cluster) => {
     await buy(cluster);
-    const swap = await scriptorium(
-      'swap',
-      '--cluster',
-      cluster.clusterFile,
-      '--machine',
-      writeTill(10)(cluster.machineDirectory),
-    );
-    assert.equal(swap.code, 0, swap.stderr);
+    await operate(cluster, 'swap', '--machine', writeTill(10)(cluster.machineDirectory));
     ({ index } = await buy(cluster));
     await buy(cluster);
   });
@@ -89,7 +82,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   const cluster = await Cluster.create(
     restoring({ scribes: 3, workers: 1, tls: true, machine: writeTill(10) }, url, index),
   );
-  try {
+  await cluster.endAfter(async () => {
     const { directory } = cluster.scribes[1]!;
     const [tls, aside] = [join(directory, 'tls'), join(cluster.directory, 'aside')];
     renameSync(tls, aside);
@@ -110,9 +103,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
     await cluster.startAll();
     assert.equal(Buffer.from((await buy(cluster)).result).toString(), '21');
     assert.deepEqual(readdirSync(url).length, 1);
-  } finally {
-    await cluster.end();
-  }
+  });
   rmSync(join(folder, 'log', readdirSync(join(folder, 'log')).sort()[0]!));
   assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
 });
@@ -131,7 +122,7 @@ test('named logs, whose records are in packs', async () => {
         for (const record of half) await log.append(Buffer.from(record));
         await until('a pack in the archive', async () => (await packs()) > before || undefined);
         if (before > 0) continue;
-        assert.equal((await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile)).code, 0);
+        await operate(cluster, 'snapshot', 'take');
         await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
       }
       index = await commitIndexOf(cluster);
@@ -154,7 +145,7 @@ test('the Redis engine, where a transaction that spans entries is there whole or
   const url = await archiveOf(options, async (cluster, archive) => {
     const redis = await RedisClient.connect(cluster.workers[0]!.redis);
     await redis.call('SET', 'first', '1');
-    assert.equal((await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile)).code, 0);
+    await operate(cluster, 'snapshot', 'take');
     await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
     for (const words of [
       ['SET', 'second', '2'],

@@ -8,14 +8,13 @@ import { Client } from '../../src/node/client/client.ts';
 import { archiveFigures } from '../../src/ops/archive/service/status.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
 async function succeeds(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await scriptorium(...words);
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
+  return await succeed(...words);
 }
 
 test('the log decides where the archive is, and nothing is uploaded without its key', async () => {

@@ -1,17 +1,10 @@
 /** The steps of docs/operating/certificates.md, carried out in a cluster while clients write. */
-import assert from 'node:assert/strict';
+
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate } from '../cli/program.ts';
 import type { Writers } from './writers.ts';
-
-/** Returns what the command has printed. */
-export async function run(cluster: Cluster, ...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await scriptorium(...words, '--cluster', cluster.clusterFile);
-  assert.equal(code, 0, stderr);
-  return stdout;
-}
 
 export const connect = (cluster: Cluster, tls?: string): Promise<Client> =>
   Client.connect({ workers: cluster.workers.map(({ address }) => address), tls });
@@ -27,7 +20,7 @@ export const untilOut = (client: Client): Promise<boolean> =>
 
 /** Gives certificates to a cluster that has none, and to the writers. */
 export async function changeOver(cluster: Cluster, writers: Writers): Promise<void> {
-  await run(cluster, 'certificate', 'init');
+  await operate(cluster, 'certificate', 'init');
   for (const { id } of cluster.workers) await cluster.certify('worker', id);
   await writers.more();
   for (const { id } of cluster.scribes) {
@@ -43,14 +36,14 @@ export async function changeOver(cluster: Cluster, writers: Writers): Promise<vo
   await using plain = writers.client;
   writers.client = await connect(cluster, await cluster.certify('client', 'shop'));
   await writers.more();
-  await run(cluster, 'certificate', 'require');
+  await operate(cluster, 'certificate', 'require');
   await untilOut(plain);
   await writers.more();
 }
 
 export async function replaceAuthority(cluster: Cluster, writers: Writers): Promise<void> {
   for (const step of [['replace-ca'], ['renew', '--all'], ['replace-ca', '--finish']]) {
-    await run(cluster, 'certificate', ...step);
+    await operate(cluster, 'certificate', ...step);
     await writers.more();
   }
 }

@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { changeOver, connect, replaceAuthority, run, untilOut } from './certificate-steps.ts';
+import { changeOver, connect, replaceAuthority, untilOut } from './certificate-steps.ts';
 import { Writers } from './writers.ts';
 
 test('N09 N10: certificates are renewed, withdrawn and signed by a new authority while clients write', () =>
@@ -20,7 +21,7 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
 
     await using withdrawn = await connect(cluster, lost);
     await withdrawn.status();
-    await run(cluster, 'certificate', 'revoke', 'client/lost');
+    await operate(cluster, 'certificate', 'revoke', 'client/lost');
     await untilOut(withdrawn);
 
     await replaceAuthority(cluster, writers);

@@ -16,6 +16,7 @@ import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate, succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
@@ -83,8 +84,7 @@ class Planted {
     const format = async (place: (typeof cluster.scribes)[0]): Promise<void> => {
       const directory = join(parents[place.id]!, place.id);
       const flags = ['--only', place.id, '--dir', directory, '--segment-mebibytes', '16', '--allow-buffered'];
-      const { code, stderr } = await scriptorium('init', '--cluster', cluster.clusterFile, ...flags);
-      assert.equal(code, 0, stderr);
+      await operate(cluster, 'init', ...flags);
       cpSync(join(place.directory, 'tls'), join(directory, 'tls'), { recursive: true });
       place.directory = directory;
     };
@@ -130,7 +130,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   const relay = await planted.network();
   const certificate = ['--days', '1', '--cluster', cluster.clusterFile];
   await cluster.certify('worker', 'w8');
-  assert.equal((await scriptorium('certificate', 'worker', 'w9', ...certificate)).code, 0);
+  await succeed('certificate', 'worker', 'w9', ...certificate);
   planted.undoing(() => Promise.all(cluster.scribes.map(({ id }) => cluster.process(id).killHard())));
   await cluster.startAll();
   await cluster.leader();

@@ -15,6 +15,7 @@ import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -155,8 +156,7 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
   await write(cluster, RECORDS + 1, RECORDS + 4 * BATCH);
   await readAll(cluster, 0, RECORDS + 4 * BATCH, 'after the restore and more writes');
   await settled(cluster, TOTAL);
-  const verified = await scriptorium('archive', 'verify', archive);
-  assert.equal(verified.code, 0, verified.stderr);
+  await succeed('archive', 'verify', archive);
 }
 
 for (const store of budget(['folder'], ['folder', 'minio'])) {

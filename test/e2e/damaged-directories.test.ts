@@ -8,8 +8,8 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { alter, type Inspection, inspect } from './inspection.ts';
@@ -91,7 +91,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
       () => rmSync(directoryOf('a'), { recursive: true }),
       async () => {
         const other = join(cluster.directory, 'other');
-        assert.equal((await scriptorium('init', '--dir', other, '--scribe', `a=${address}`)).code, 0);
+        await succeed('init', '--dir', other, '--scribe', `a=${address}`);
         cpSync(join(other, 'a'), directoryOf('a'), { recursive: true });
         foreign = (await inspect(directoryOf('a'))).identity.clusterId;
         const own = (await inspect(`${directoryOf('a')}.kept`)).identity.clusterId;

@@ -7,8 +7,8 @@ import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate, succeed } from '../cli/program.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { RedisClient } from '../harness/redis-client.ts';
@@ -42,18 +42,18 @@ describe('a scribe', () => {
     const directory = temporaryDirectory('/dev/shm');
     const init = ['init', '--dir', directory, '--scribe', 'a=127.0.0.1:7101', ...SMALL_SEGMENTS];
     await assertRefused(init, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
-    assert.equal((await scriptorium(...init, '--allow-buffered')).code, 0);
+    await succeed(...init, '--allow-buffered');
     const scribe = ['scribe', '--dir', join(directory, 'a')];
     await assertRefused(scribe, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs/ });
   });
 
   test('refuses a read-only disk (S33)', { skip: noLoopDisks() }, async () => {
     const cluster = await createCluster({ scribes: 1, workers: 1 });
-    try {
+    await cluster.endAfter(async () => {
       await withDisk(cluster, async (disk) => {
         const directory = join(disk.path, 'a');
         const from = ['--cluster', cluster.clusterFile, '--only', 'a'];
-        assert.equal((await scriptorium('init', ...from, '--dir', directory, ...SMALL_SEGMENTS)).code, 0);
+        await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
         disk.remountReadOnly();
         const { address } = cluster.scribes[0]!;
         const scribe = ['scribe', '--dir', directory, '--listen', address];
@@ -61,37 +61,27 @@ describe('a scribe', () => {
         const another = ['init', ...from, '--dir', join(disk.path, 'b')];
         await assertRefused(another, { exit: 4, code: 'READ_ONLY', reason: /b\b/ });
       });
-    } finally {
-      await cluster.end();
-    }
+    });
   });
 
   test('goes on reading and answering when its disk is full, and catches up when there is room again (S27)', {
     skip: noLoopDisks(),
   }, async () => {
     const cluster = await createCluster({ workers: 1, initFlags: SMALL_SEGMENTS });
-    try {
-      await withDisk(cluster, (disk) => fillAndFree(cluster, disk));
-    } finally {
-      await cluster.end();
-    }
+    await cluster.endAfter(() => withDisk(cluster, (disk) => fillAndFree(cluster, disk)));
   });
 
   test('keeps room on a disk that is full of log for the snapshot that frees it', { skip: noLoopDisks() }, async () => {
     const workerFlags = ['--snapshot-log-mib', '0'];
     const cluster = await createCluster({ scribes: 1, workers: 1, initFlags: SMALL_SEGMENTS, workerFlags });
-    try {
-      await withDisk(cluster, (disk) => fillWithLog(cluster, disk));
-    } finally {
-      await cluster.end();
-    }
+    await cluster.endAfter(() => withDisk(cluster, (disk) => fillWithLog(cluster, disk)));
   });
 });
 
 async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
   const directory = join(disk.path, 'a');
   const from = ['--cluster', cluster.clusterFile, '--only', 'a'];
-  assert.equal((await scriptorium('init', ...from, '--dir', directory, ...SMALL_SEGMENTS)).code, 0);
+  await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
   cluster.scribes[0]!.directory = directory;
   await cluster.startAll();
   await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
@@ -105,8 +95,7 @@ async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
     return (scribe?.noSpace === true && (worker?.tailIndex ?? 0) > scribe.tail.index) || undefined;
   });
   isFull = true;
-  const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
-  assert.equal(taken.code, 0, taken.stderr);
+  await operate(cluster, 'snapshot', 'take');
   await writing;
   await client.propose(command, { deadlineMillis: 60_000 });
 }
@@ -119,7 +108,7 @@ async function reconnect(redis: RedisClient, worker: { redis: string }): Promise
 async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   const directory = join(disk.path, 'c');
   const from = ['--cluster', cluster.clusterFile, '--only', 'c'];
-  assert.equal((await scriptorium('init', ...from, '--dir', directory, ...SMALL_SEGMENTS)).code, 0);
+  await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
   cluster.scribes[2]!.directory = directory;
   const filler = join(disk.path, 'filler');
   writeFileSync(filler, Buffer.alloc(FILLER_MEBIBYTES * MEBIBYTE));

@@ -23,7 +23,7 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
     workers: 2,
     machine: join(import.meta.dirname, '../node/machine/machines/keeper.js'),
   });
-  try {
+  await cluster.endAfter(async () => {
     await cluster.startScribe('a');
     await cluster.startWorker('w1', SMALL_HEAP);
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
@@ -59,9 +59,5 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
     assert.equal(await propose(Buffer.from('drop'), true), 0);
     assert.equal(await accepted(), 1);
     assert.doesNotMatch(cluster.output(), /died/);
-  } catch (error) {
-    throw new Error(`${(error as Error).message}\n${cluster.output()}`, { cause: error });
-  } finally {
-    await cluster.end();
-  }
+  });
 });

@@ -7,12 +7,12 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import type { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
@@ -28,17 +28,7 @@ interface Listed {
 }
 
 async function members(cluster: Cluster, ...args: readonly string[]): Promise<Listed> {
-  const [action = '', ...rest] = args;
-  const { code, stdout, stderr } = await scriptorium(
-    'members',
-    action,
-    '--cluster',
-    cluster.clusterFile,
-    ...rest,
-    '--json',
-  );
-  assert.equal(code, 0, stderr);
-  return JSON.parse(stdout) as Listed;
+  return JSON.parse(await operate(cluster, 'members', ...args, '--json')) as Listed;
 }
 
 /** `a voter ok` for each, or what it is instead. */
@@ -58,8 +48,7 @@ async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): 
   await load.moreWrites(WRITES_BETWEEN);
   const { verdict, report } = checkHistory(await load.finish());
   assert.equal(verdict, 'valid', report);
-  const compared = await scriptorium('verify', '--cluster', cluster.clusterFile);
-  assert.equal(compared.code, 0, compared.stdout + compared.stderr);
+  await operate(cluster, 'verify');
   return JSON.stringify(load.counts);
 }
 

@@ -15,6 +15,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { succeed } from '../cli/program.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget, SOAK_MINUTES } from '../harness/tier.ts';
@@ -100,7 +101,7 @@ test('mixed faults: nothing acknowledged is lost, and every process answers SIGT
   try {
     const directory = join(disk.path, 'c');
     const only = ['--cluster', cluster.clusterFile, '--only', 'c', '--dir', directory];
-    assert.equal((await scriptorium('init', ...only, ...SMALL_SEGMENTS)).code, 0);
+    await succeed('init', ...only, ...SMALL_SEGMENTS);
     cluster.scribes[2]!.directory = directory;
     await cluster.startAll();
     await cluster.leader();

@@ -14,6 +14,7 @@ import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 
 const DEADLINE_MILLIS = 20_000;
@@ -61,10 +62,8 @@ describe('scribes that have moved', () => {
       await write(cluster);
       // The file knows none of them any more; what is said twice is no error, and noted there.
       const where = ['--scribe', cluster.scribes.map(({ id, address }) => `${id}=${address}`).join()];
-      const noted = await scriptorium('members', 'moved', '--cluster', cluster.clusterFile, ...where);
-      assert.equal(noted.code, 0, noted.stderr);
-      const compared = await scriptorium('verify', '--cluster', cluster.clusterFile);
-      assert.equal(compared.code, 0, compared.stdout + compared.stderr);
+      await operate(cluster, 'members', 'moved', ...where);
+      await operate(cluster, 'verify');
     }));
 
   test('N18: all of them at once find the workers again, and one command tells the file', () =>

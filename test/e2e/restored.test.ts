@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
 import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recovery.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
@@ -47,11 +47,10 @@ test('S40 R31: a scribe that knows of acknowledged entries which a restored majo
     again.close();
     await stopAll();
 
-    const shown = await scriptorium(
+    const shown = await succeed(
       'unsafe-recover',
       '--json',
       ...cluster.scribes.flatMap(({ directory }) => ['--from', directory]),
     );
-    assert.equal(shown.code, 0, shown.stderr);
-    assert.equal((JSON.parse(shown.stdout) as RecoveryPlan).chosen.identity.scribeId, 'c');
+    assert.equal((JSON.parse(shown) as RecoveryPlan).chosen.identity.scribeId, 'c');
   }));

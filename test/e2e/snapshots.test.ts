@@ -11,8 +11,8 @@ import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { scribeStatus } from '../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 
 const CALLERS = 16;
@@ -63,8 +63,7 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
 
       await cluster.process('b').killHard();
       await cluster.startNonVoter('b', 'b');
-      const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--id', 'b');
-      assert.equal(replaced.code, 0, replaced.stderr);
+      await operate(cluster, 'members', 'replace', '--id', 'b');
       await covered('b', first);
       await cluster.process('a').killHard(); // from here on, nothing is written without the new scribe
       const before = answers.length;
@@ -79,9 +78,8 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
       const value = await client.read(encodeQuery([words('get', 'n')]), { deadlineMillis });
       assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));
       await cluster.startScribe('a');
-      const verified = await scriptorium('verify', '--cluster', cluster.clusterFile);
-      assert.equal(verified.code, 0, verified.stdout + verified.stderr);
-      assert.match(verified.stdout, /sound \(entries 1 to \d+ were dropped/);
+      const verified = await operate(cluster, 'verify');
+      assert.match(verified, /sound \(entries 1 to \d+ were dropped/);
       const { tail, logBytes } = (await status('b')) as ScribeStatus;
       context.diagnostic(`${answers.length} calls, ${tail.index} log entries, of which ${logBytes} bytes are left`);
     },
@@ -110,8 +108,7 @@ test('a worker that restores a snapshot says so, and does not blame the scribes'
   withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
     const go = join(cluster.machineDirectory, 'go');
     writeFileSync(go, ''); // the proof of the snapshot restores it too
-    const taken = await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
-    assert.equal(taken.code, 0, taken.stderr);
+    await operate(cluster, 'snapshot', 'take', '--compact');
     await until('the log to be dropped', async () =>
       ((await cluster.scribeStatus('a'))?.logStart.index ?? 0) > 0 ? true : undefined,
     );

@@ -6,12 +6,12 @@ import { test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { operate } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { ending } from './refusals.ts';
@@ -52,13 +52,12 @@ test('P19: two of three scribes are stopped: nothing is acknowledged, every erro
     assert.equal(await reader.call('GET', 'after'), 'value');
     for (const key of refused) assert.equal(await reader.call('GET', key), null);
     reader.close();
-    const compared = await scriptorium('verify', '--cluster', cluster.clusterFile);
-    assert.equal(compared.code, 0, compared.stdout + compared.stderr);
+    await operate(cluster, 'verify');
   }));
 
 test('P35: a leader whose event loop stands still for two seconds costs one election at most, and acknowledges nothing false', async (context) => {
   const cluster = await createCluster({ workers: 2 });
-  try {
+  await cluster.endAfter(async () => {
     await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
     await cluster.startWorker('w1', ['--import', PRELOAD]);
     assert.equal((await cluster.leader()).id, 'w1');
@@ -83,9 +82,5 @@ test('P35: a leader whose event loop stands still for two seconds costs one elec
     const { verdict, report } = checkHistory(await load.finish());
     assert.equal(verdict, 'valid', report);
     context.diagnostic(`term ${term} before, ${behind.term} after; ${JSON.stringify(load.counts)}`);
-  } catch (error) {
-    throw new Error(`${(error as Error).message}\n${cluster.output()}`, { cause: error });
-  } finally {
-    await cluster.end();
-  }
+  });
 });

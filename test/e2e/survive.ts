@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess, type StoreAccess } from '../../src/tools/stress/store-access.ts';
+import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { Pace } from '../harness/tier.ts';
 import { RedisAccess } from './redis-access.ts';
@@ -90,7 +90,6 @@ export async function survive(
     assert.equal(verdict, 'valid', report);
     assert.ok(load.counts.kept > 0);
 
-    const compared = await scriptorium('verify', '--cluster', cluster.clusterFile);
-    assert.equal(compared.code, 0, compared.stdout + compared.stderr);
+    await operate(cluster, 'verify');
   });
 }

@@ -13,6 +13,7 @@ import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
+import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { Pace } from '../harness/tier.ts';
@@ -99,14 +100,7 @@ test('M06 M07: if all workers fail to hand over the state, the swap can be skipp
     const code = (await CodeLibrary.open({ module: pathToFileURL(join(modules, 'tally-refusing.js')) })).own;
     const order = leader.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code })); // no trial before
     order.catch(() => {}); // the leader may close the link before it answers
-    const skipped = await scriptorium(
-      'skip',
-      '--cluster',
-      cluster.clusterFile,
-      '--index',
-      String(await whereAllStopped(cluster)),
-    );
-    assert.equal(skipped.code, 0, skipped.stderr);
+    await operate(cluster, 'skip', '--index', String(await whereAllStopped(cluster)));
     assert.equal(await count(), '1 2');
     leader.close();
   }));

@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { operate, succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
@@ -42,8 +42,7 @@ describe('a state machine', () => {
       // It has no snapshots, so the load of a benchmark stays in the log. It never sees that load.
       const load = ['bench', '--workers', cluster.workers[0]!.address, '--seconds', '1'];
       await assertRefused(load, { exit: 2, code: 'BAD_OPTION', reason: /takes no snapshots.*--allow-log-growth/ });
-      const allowed = await scriptorium(...load, '--allow-log-growth', '--outstanding', '1', '--warmup-seconds', '0');
-      assert.equal(allowed.code, 0, allowed.stderr);
+      await succeed(...load, '--allow-log-growth', '--outstanding', '1', '--warmup-seconds', '0');
 
       const { id } = await cluster.leader();
       await cluster.process(id).killHard();
@@ -65,21 +64,19 @@ describe('a state machine', () => {
       await cluster.process(scribe!.id).killHard(); // it may hold a snapshot with this entry
       await assertRefused([...skip, String(index)], { exit: 1, code: 'CHANGE_REFUSED', reason: /do not answer/ });
       await cluster.startScribe(scribe!.id);
-      const skipped = await scriptorium(...skip, String(index));
-      assert.equal(skipped.code, 0, skipped.stderr);
+      await succeed(...skip, String(index));
       assert.equal(await propose(client, 'two'), '2');
       assert.equal(await read(client), 'one,two');
 
       for (const { id } of cluster.workers) await cluster.process(id).killHard();
       await cluster.startWorker('w1'); // it meets the entry before the order to skip it
       assert.equal(await read(client), 'one,two');
-      const compared = await scriptorium('verify', '--cluster', cluster.clusterFile);
-      assert.equal(compared.code, 0, compared.stdout + compared.stderr);
+      await operate(cluster, 'verify');
     }));
 
   test('that is none is refused before anything starts', async () => {
     const cluster = await createCluster({ scribes: 1, workers: 1 });
-    try {
+    await cluster.endAfter(async () => {
       const [worker] = cluster.workers;
       const from = ['worker', '--cluster', cluster.clusterFile, '--id', 'w1', '--listen', worker!.address];
       const module = join(import.meta.dirname, 'refusals.js');
@@ -88,8 +85,6 @@ describe('a state machine', () => {
       const absent = join(cluster.directory, 'absent.js');
       const missing = /there is no file .*absent\.js/;
       await assertRefused([...from, '--machine', absent], { exit: 2, code: 'BAD_OPTION', reason: missing });
-    } finally {
-      await cluster.end();
-    }
+    });
   });
 });

@@ -9,6 +9,7 @@ import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recover
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { operate, succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { assertRefused } from './refusals.ts';
@@ -23,8 +24,7 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
     for (let key = 0; key < VALUES; key += 1) {
       assert.equal(await redis.call('SET', `key:${key}`, `${key}`), 'OK');
       // The log before is dropped, so the new cluster needs the snapshot too.
-      if (key === VALUES / 2)
-        assert.equal((await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile)).code, 0);
+      if (key === VALUES / 2) await operate(cluster, 'snapshot', 'take', '--compact');
     }
     const from = ['unsafe-recover', '--from', a!.directory];
     await assertRefused(from, { exit: 3, code: 'LOCKED', reason: /open in process/ });
@@ -48,9 +48,8 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
     await cluster.process('b').killHard();
     for (const id of ['b', 'c']) rmSync(join(cluster.directory, id), { recursive: true });
 
-    const shown = await scriptorium(...from, '--json');
-    assert.equal(shown.code, 0, shown.stderr);
-    const plan = JSON.parse(shown.stdout) as RecoveryPlan;
+    const shown = await succeed(...from, '--json');
+    const plan = JSON.parse(shown) as RecoveryPlan;
     assert.deepEqual(
       plan.lost.map(({ scribeId }) => scribeId),
       ['b', 'c'],
@@ -71,8 +70,7 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
     });
     assert.ok(!existsSync(into));
 
-    const made = await scriptorium(...confirmed, '--confirm-plan', plan.confirmation);
-    assert.equal(made.code, 0, made.stderr);
+    await succeed(...confirmed, '--confirm-plan', plan.confirmation);
     const kept = await scriptorium(...from, '--json');
     assert.equal((JSON.parse(kept.stdout) as RecoveryPlan).confirmation, plan.confirmation, 'the old log is as it was');
     const file = join(into, 'cluster.json');

@@ -23,7 +23,7 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
     flagsOf: (id) => ['--zone', ZONES[id] as string],
   });
   const run = (...words: readonly string[]) => scriptorium(...words, '--cluster', cluster.clusterFile);
-  try {
+  await cluster.endAfter(async () => {
     await cluster.certify('scribe', 'd');
     cluster.scribes.push({
       id: 'd',
@@ -74,9 +74,5 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
     assert.match((await run('members', 'remove', '--id', 'b')).stderr, /1 of 2 scribes are left/);
     const forced = await run('members', 'remove', '--id', 'b', '--allow-zone-risk');
     assert.equal(forced.code, 0, forced.stderr);
-  } catch (error) {
-    throw new Error(`${(error as Error).message}\n${cluster.output()}`, { cause: error });
-  } finally {
-    await cluster.end();
-  }
+  });
 });

@@ -6,8 +6,9 @@ import { mkdirSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
-import { missing, scriptorium } from '../../src/tools/cluster/command.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
+import { succeed } from '../cli/program.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { mount } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -62,7 +63,7 @@ for (const [call, error] of [
 
 test('a scribe waits for its address, and serves once that is there', AS_ROOT, async (context) => {
   const data = temporaryDirectory();
-  assert.equal((await scriptorium('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101')).code, 0);
+  await succeed('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101');
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
   // While no interface at all is up, Linux lets a program listen at any address.
   const alone = ['--net', 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];

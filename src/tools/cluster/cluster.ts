@@ -131,15 +131,19 @@ export class Cluster extends LocalCluster {
     return cluster;
   }
 
-  /** Calls `use` with a started cluster and ends it; when `use` fails, its error is followed by what the servers printed. */
+  /** Starts a cluster for the time of `use`. */
   static async with(options: ClusterOptions, use: (cluster: Cluster) => Promise<void>): Promise<void> {
-    const cluster = await Cluster.start(options);
+    await (await Cluster.start(options)).endAfter(use);
+  }
+
+  /** Calls `use` and ends the cluster; when `use` fails, its error is followed by what the servers printed. */
+  async endAfter<T>(use: (cluster: Cluster) => Promise<T>): Promise<T> {
     try {
-      await use(cluster);
+      return await use(this);
     } catch (error) {
-      throw new Error(`${(error as Error).message}\n${cluster.output()}`, { cause: error });
+      throw new Error(`${(error as Error).message}\n${this.output()}`, { cause: error });
     } finally {
-      await cluster.end();
+      await this.end();
     }
   }
 

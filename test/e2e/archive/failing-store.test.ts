@@ -14,8 +14,8 @@ import { createKeyFile } from '../../../src/ops/archive/key-file.ts';
 import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { succeed } from '../../cli/program.ts';
 import { S3_ERRORS, type S3Fault, S3Proxy } from '../../harness/s3-proxy.ts';
 import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -201,8 +201,7 @@ async function runAndDestroy(cluster: Cluster, load: ChainLoad, store: FailingSt
 
 /** Resolves with the last index of the archive. */
 async function verify(store: FailingStore): Promise<number> {
-  const { code, stdout, stderr } = await scriptorium('archive', 'verify', store.url, ...keyFlags, '--json');
-  assert.equal(code, 0, stdout + stderr);
+  const stdout = await succeed('archive', 'verify', store.url, ...keyFlags, '--json');
   const { spans, checked } = JSON.parse(stdout) as Verified;
   assert.ok(spans.length === 1 && spans[0]?.first.index === 1 && checked.snapshots > 0, stdout);
   return spans.at(-1)?.last.index ?? 0;
@@ -216,14 +215,12 @@ async function restore(store: FailingStore, scribes: number, ...flags: readonly 
     machine,
     initFlags: ['--from', store.url, ...keyFlags, ...flags],
   });
-  try {
+  return await cluster.endAfter(async () => {
     await using client = await connect(cluster);
     const state = Buffer.from(await client.read(new Uint8Array(1), { deadlineMillis: 30_000 })).toString();
     await client.propose(Buffer.from('it goes on'));
     return state;
-  } finally {
-    await cluster.end();
-  }
+  });
 }
 
 for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', ...S3_KINDS])) {

@@ -7,6 +7,7 @@ import { Client } from '../../../src/node/client/client.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { operate } from '../../cli/program.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { assertRefused } from '../refusals.ts';
@@ -46,8 +47,7 @@ async function writeAllKinds(redis: RedisClient): Promise<void> {
 }
 
 async function takeSnapshot(cluster: Cluster): Promise<void> {
-  const { code, stdout, stderr } = await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
-  assert.equal(code, 0, stderr);
+  const stdout = await operate(cluster, 'snapshot', 'take', '--compact');
   assert.match(stdout, /took a snapshot of Redis/);
 }
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { pause } from '../../../src/base/clock.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { operate } from '../../cli/program.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { NEEDS_REDIS, roles, serverOf, withEngine } from './servers.ts';
@@ -74,7 +74,7 @@ test('no false alarm under load, and no checks without writes', NEEDS_REDIS, () 
     process.kill(server, 'SIGSTOP'); // it verifies late
     await compared(1).finally(() => process.kill(server, 'SIGCONT'));
     await compared(1);
-    assert.equal((await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile)).code, 0);
+    await operate(cluster, 'snapshot', 'take');
     await cluster.process(follower.id).killHard();
     await cluster.startWorker(follower.id);
     await compared(2);

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { operate } from '../../cli/program.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, serverOf } from './servers.ts';
@@ -33,8 +33,7 @@ test(
         const status = await cluster.workerStatus(id);
         return status?.role === 'leader' ? /skip --index (\d+)/.exec(status.notReady ?? '')?.[1] : undefined;
       });
-      const { code, stderr } = await scriptorium('skip', '--cluster', cluster.clusterFile, '--index', index);
-      assert.equal(code, 0, stderr);
+      await operate(cluster, 'skip', '--index', index);
       const again = await RedisClient.connect(redis);
       assert.equal(await again.call('GET', 'before'), 'yes');
       await again.call('SELECT', '3');

@@ -17,8 +17,9 @@ import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import { inspectDirectory } from '../../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { decodeBatch, encodeConfigurationBatch } from '../../../src/wire/batch/batch.ts';
-import { run, start } from '../../cli/program.ts';
+import { start } from '../../cli/program.ts';
 import { alter } from '../../e2e/inspection.ts';
 import { mountMemory } from '../../harness/mount.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -133,7 +134,7 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
   damageFirst(a, BLOCKS[1]!);
   const plan = await planRecovery([a, b], false);
   assert.deepEqual([plan.chosen.directory, plan.snapshot?.directory], [a, b]);
-  const { stdout } = await run('unsafe-recover', '--from', a, '--from', b);
+  const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
   assert.match(
     stdout,
     new RegExp(`a snapshot of entries 1 to 5 would be taken from ${b}\n.* entries 6 to ${ENTRIES}\n`),
@@ -167,7 +168,7 @@ test('P31 R31: the new log ends before an entry that no disk can read', async ()
   for (const directory of directories) await flip(directory, 5);
   const plan = await planRecovery(directories, false);
   assert.deepEqual(plan.through, { index: 4, term: 2 });
-  const { stdout } = await run('unsafe-recover', ...directories.flatMap((directory) => ['--from', directory]));
+  const { stdout } = await scriptorium('unsafe-recover', ...directories.flatMap((directory) => ['--from', directory]));
   assert.match(stdout, new RegExp(`can read entry 5: it would be lost, and all behind it to ${ENTRIES}`));
   assert.match(stdout, new RegExp(`--confirm-plan ${plan.confirmation}`));
   const into = temporaryDirectory();
@@ -206,7 +207,7 @@ test('P31 R31: not the highest term is gone on with, but the log that has what i
   const plan = await planRecovery([a, b], false);
   assert.equal(plan.chosen.identity.scribeId, 'a');
   assert.deepEqual(plan.missing, [{ index: 4, term: 3, knownBy: 'b' }]);
-  const { stdout } = await run('unsafe-recover', '--from', a, '--from', b);
+  const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
   assert.match(stdout, /entry 4 of term 3, which b knows to be committed, is not in it/);
   const into = temporaryDirectory();
   await recover(plan, into, false);
@@ -307,7 +308,7 @@ test('P31 S46: killed in the middle of the copy it leaves no cluster, and the ol
   child.kill('SIGKILL');
   await ended;
   assert.ok(!existsSync(join(into, 'cluster.json')), 'the copy was over before the signal came');
-  const again = await run(...copying);
+  const again = await scriptorium(...copying);
   assert.equal(again.code, 3, again.stderr);
   assert.match(again.stderr, /NOT_EMPTY: /);
   const plan = await planRecovery([from], false);

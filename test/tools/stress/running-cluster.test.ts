@@ -8,6 +8,7 @@ import { Client } from '../../../src/node/client/client.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { operate } from '../../cli/program.ts';
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
@@ -28,13 +29,12 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     assert.equal(code, 0, stdout + stderr);
     assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
     const load = ['--outstanding', '4', '--seconds', '1', '--warmup-seconds', '0'];
-    const measured = await scriptorium('bench', '--cluster', cluster.clusterFile, ...load);
-    assert.equal(measured.code, 0, measured.stderr);
-    assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
-    assert.match(measured.stdout, /^Records of 256 bytes of filler/);
-    assert.match(measured.stdout, /\(leads\).* MB\/s +same host$/m, 'the disk was measured');
-    assert.match(measured.stdout, /^stages, p50 .*\n4 at once /m);
-    assert.match(measured.stdout, /^limit +4 at once: (?!the network)/m);
+    const measured = await operate(cluster, 'bench', ...load);
+    assert.match(measured, /^syncs, bytes /m, 'the scribes were asked too');
+    assert.match(measured, /^Records of 256 bytes of filler/);
+    assert.match(measured, /\(leads\).* MB\/s +same host$/m, 'the disk was measured');
+    assert.match(measured, /^stages, p50 .*\n4 at once /m);
+    assert.match(measured, /^limit +4 at once: (?!the network)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
     assert.match(plain.stderr, /BAD_CERTIFICATE: .*wants a certificate.*; --tls names/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
+import { succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
@@ -14,8 +15,7 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out-dir', out];
-  const { code, stdout, stderr } = await scriptorium('stress', ...args);
-  assert.equal(code, 0, stdout + stderr);
+  const stdout = await succeed('stress', ...args);
   assert.match(stdout, /kill-all: all servers.*\nfaults +2\nvalid\n$/s);
 
   const text = (name: string): string => readFileSync(join(out, name), 'utf8');
@@ -42,8 +42,7 @@ test('streams and consumer groups, while all servers are killed: valid, and reco
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workloads', 'streams,groups'];
-  const { code, stdout, stderr } = await scriptorium('stress', ...args, '--out-dir', out);
-  assert.equal(code, 0, stdout + stderr);
+  const stdout = await succeed('stress', ...args, '--out-dir', out);
   const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));
   for (const what of ['streams: messages read live', 'groups: delivered again', 'packs written, at least'])
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);

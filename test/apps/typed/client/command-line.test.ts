@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
-import { run, start } from '../../../cli/program.ts';
+import { scriptorium } from '../../../../src/tools/cluster/command.ts';
+import { start } from '../../../cli/program.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
 
@@ -15,7 +16,7 @@ test('`call` runs commands and queries, watches, and tells its failures apart', 
   await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
   await commands.tick(undefined, { idempotencyKey: 'k' });
   const place = ['--workers', worker.address];
-  const call = (...words: string[]) => run('call', ...words, ...place);
+  const call = (...words: string[]) => scriptorium('call', ...words, ...place);
   const [repeated, kinds, refused, invalid, unknown] = await Promise.all([
     call('tick', '--idempotency-key', 'k'),
     call('kinds'),
