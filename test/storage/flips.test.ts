@@ -2,12 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Random } from '../../src/tools/stress/random.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
-import { chance, type Verdict, Victim } from './flips.ts';
+import { type Verdict, Victim } from './flips.ts';
 
 async function sample(victim: Victim, trials: number, seed: number): Promise<Record<Verdict, number>> {
-  const random = chance(seed);
+  const random = new Random(seed);
   const counts = { refused: 0, corrupt: 0, whole: 0 };
   for (let trial = 0; trial < trials; trial++) {
     const damage = victim.draw(random);

@@ -50,17 +50,6 @@ const REFUSALS = new Set([
 const SUBLOGS = [0, 7];
 const COPIED = new Date(2000, 0, 1);
 
-/** Numbers that follow from a seed, each below `bound`. */
-export function chance(seed: number): (bound: number) => number {
-  let state = seed >>> 0;
-  return (bound) => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * bound);
-  };
-}
-
 export class Victim {
   readonly #healthy: string;
   readonly #copy: string;
@@ -105,12 +94,14 @@ export class Victim {
   }
 
   /** Damage somewhere: mostly where something stands, now and then anywhere. */
-  draw(random: (bound: number) => number): Damage {
+  draw(random: Random): Damage {
     const files = [...this.used.keys()];
-    const file = files[random(files.length)] as string;
+    const file = random.pick(files);
     const size = statSync(join(this.#healthy, file)).size;
-    const bytes = random(5) === 0 ? size : (this.used.get(file) as number);
-    return random(4) === 0 ? { file, kind: 'cut', at: random(bytes) } : { file, kind: 'bit', at: random(bytes * 8) };
+    const bytes = random.chance(0.2) ? size : (this.used.get(file) as number);
+    return random.chance(0.25)
+      ? { file, kind: 'cut', at: random.integer(0, bytes) }
+      : { file, kind: 'bit', at: random.integer(0, bytes * 8) };
   }
 
   /** Does the damage, opens, reads everything, and takes the damage back. */

@@ -2,18 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { Worker } from 'node:worker_threads';
+import { collectGarbage } from '../../src/node/machine/memory/collect-garbage.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
-
-/** Collects all garbage now. */
-function collectGarbage(): void {
-  setFlagsFromString('--expose-gc');
-  (runInNewContext('gc') as () => void)();
-}
 
 test('S54: batches that are overwritten, detached and collected right after append are stored as they were', async () => {
   const directory = temporaryDirectory();

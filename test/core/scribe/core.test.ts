@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent } from '../../../src/core/effects.ts';
-import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
+import type { Message, PeerKey } from '../../../src/core/messages.ts';
 import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Batch, EntryId } from '../../../src/core/types.ts';
-import { at, batch, configuration } from '../worker/bench.ts';
+import { appendOf, at, batch, configuration, fetchOf } from '../worker/bench.ts';
 
 /** Scribe a with a log `[1@1, …]`, linked to scribe b and to workers v and w. */
 class Bench {
@@ -51,18 +51,7 @@ class Bench {
   }
 
   append(term: number, prev: EntryId, batches: readonly Batch[]): ScribeEffects {
-    const message: Append = {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term,
-      incarnation: 'v1',
-      prev,
-      batches,
-      commit: 0,
-      round: 0,
-      echo: false,
-    };
+    const message = appendOf(term, prev, { batches });
     return this.receive('worker:v1', message);
   }
 }
@@ -129,14 +118,7 @@ describe('a scribe', () => {
     const bench = new Bench(3, [1, 3]); // holds 2@3 where the leader of term 4 holds 2@4
     bench.append(4, at(2, 4), []);
     bench.durable();
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 4,
-      incarnation: 'v1',
-      source: 'b',
-      upTo: at(2, 4),
-    } as const;
+    const fetch = fetchOf(4, 'b', at(2, 4));
     const [asked] = bench.receive('worker:v1', fetch).sends;
     assert.ok(asked?.to === 'scribe:b' && asked.message.kind === 'read');
     assert.deepEqual([asked.message.prev, asked.message.asOf], [at(2, 3), at(2, 4)]);
@@ -174,18 +156,7 @@ describe('a scribe', () => {
     // A batch said to be longer than the one held leaves a gap.
     assert.deepEqual(kinds(bench.append(2, at(2, 2), [{ ...batch(3, 2), count: 3 }, batch(6, 2)])), []);
     assert.deepEqual(bench.core.tail, at(3, 2));
-    const last = bench.receive('worker:v1', {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term: 2,
-      incarnation: 'v1',
-      prev: at(3, 2),
-      batches: [],
-      commit: 9,
-      round: 0,
-      echo: false,
-    });
+    const last = bench.receive('worker:v1', appendOf(2, at(3, 2), { commit: 9 }));
     assert.deepEqual(bench.core.commit, at(3, 2));
     assert.deepEqual(kinds(last), ['commitHint']);
   });
@@ -194,14 +165,7 @@ describe('a scribe', () => {
     const bench = new Bench(3, [1, 3]);
     bench.append(4, at(3, 4), []);
     bench.durable();
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 4,
-      incarnation: 'v1',
-      source: 'b',
-      upTo: at(3, 4),
-    } as const;
+    const fetch = fetchOf(4, 'b', at(3, 4));
     const [asked] = bench.receive('worker:v1', fetch).sends;
     assert.ok(asked?.message.kind === 'read');
     const { request, prev } = asked.message;
@@ -220,18 +184,7 @@ describe('a scribe', () => {
       [at(3, 2), [batch(4, 2)]],
       [at(9, 2), []],
     ] as const) {
-      const message = {
-        kind: 'append',
-        leaderTimeoutMillis: 0,
-        leaseMillis: 0,
-        term: 2,
-        incarnation: 'v1',
-        prev,
-        batches,
-        commit: 3,
-        round: 7,
-        echo: true,
-      } as const;
+      const message = appendOf(2, prev, { batches, commit: 3, round: 7, echo: true });
       const { persists, sends } = bench.step({ kind: 'unstored', from: 'worker:v1', message });
       assert.deepEqual(persists, []);
       const [reply] = sends.map(({ message: sent }) => sent);
@@ -240,16 +193,7 @@ describe('a scribe', () => {
     }
     assert.deepEqual(bench.core.tail, at(3, 2));
     // A leader it has not heard of raises its term, which the reserve has room for.
-    const newer = {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term: 3,
-      incarnation: 'w1',
-      prev: at(9, 3),
-      batches: [],
-      commit: 0,
-    } as const;
+    const newer = appendOf(3, at(9, 3), { incarnation: 'w1' });
     const heard = bench.step({ kind: 'unstored', from: 'worker:w1', message: { ...newer, round: 1, echo: true } });
     assert.deepEqual(heard.persists, [{ kind: 'hardState', hardState: { term: 3, votedFor: null } }]);
     assert.ok(bench.durable().some((message) => message.kind === 'appendReply' && message.conflict === null));

@@ -5,7 +5,7 @@ import type { ScribeEffects, ScribeEvent, ScribeStart } from '../../../src/core/
 import type { Message, PeerKey } from '../../../src/core/messages.ts';
 import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Batch, EntryId } from '../../../src/core/types.ts';
-import { at, batch, configuration } from '../worker/bench.ts';
+import { appendOf, at, batch, configuration } from '../worker/bench.ts';
 
 const ELECTION_MILLIS = 150;
 
@@ -33,18 +33,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
   const readAfter = (prev: EntryId): ScribeEffects =>
     receive('worker:v1', { kind: 'read', request: 1, prev, asOf: null, maxBytes: 1000 });
   const append = (prev: EntryId, batches: readonly Batch[], term = 1, commit = 0): ScribeEffects =>
-    receive('worker:v1', {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      term,
-      incarnation: 'v1',
-      prev,
-      batches,
-      commit,
-      round: 1,
-      echo: true,
-      leaseMillis: 0,
-    });
+    receive('worker:v1', appendOf(term, prev, { batches, commit, round: 1, echo: true }));
   const acknowledged = ({ sends }: ScribeEffects): EntryId | undefined =>
     sends.flatMap(({ message }) => (message.kind === 'appendReply' ? [message.durable] : []))[0];
   const asked = ({ sends }: ScribeEffects): { peer: PeerKey; request: number; prev: EntryId } => {
@@ -175,18 +164,7 @@ describe('a scribe that cannot read its newest configuration', () => {
     core = recovered({ tail: at(3, 1), commit: at(3, 1), configurations });
     step({ kind: 'linkUp', from: 'worker:v1', peer: { role: 'worker', identity } });
   };
-  const heartbeat: Message = {
-    kind: 'append',
-    leaderTimeoutMillis: 0,
-    term: 1,
-    incarnation: 'v1',
-    prev: at(3, 1),
-    batches: [],
-    commit: 3,
-    round: 1,
-    echo: true,
-    leaseMillis: 0,
-  };
+  const heartbeat = appendOf(1, at(3, 1), { commit: 3, round: 1, echo: true });
   const notice: Message = {
     kind: 'configurationNotice',
     term: 1,

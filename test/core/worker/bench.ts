@@ -1,6 +1,6 @@
 /** One worker's machine by itself: events in, effects out, at a clock of its own. */
 import type { WorkerEffects, WorkerOptions } from '../../../src/core/effects.ts';
-import type { Message, PeerKey, ProbeReply, Read, ReadReply } from '../../../src/core/messages.ts';
+import type { Append, Fetch, Message, PeerKey, ProbeReply, Read, ReadReply } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, ORIGIN } from '../../../src/core/types.ts';
 import { WorkerCore } from '../../../src/core/worker/core.ts';
 
@@ -18,6 +18,31 @@ export const batch = (firstIndex: number, term: number, kind: Batch['kind'] = 'c
   timestampMillis: 0,
   bytes: new Uint8Array(8),
   ...(kind === 'configuration' ? { configuration } : {}),
+});
+
+/** An append of the leader `v1`: a heartbeat, but for what `more` says. */
+export const appendOf = (term: number, prev: EntryId, more: Partial<Append> = {}): Append => ({
+  kind: 'append',
+  leaderTimeoutMillis: 0,
+  leaseMillis: 0,
+  term,
+  incarnation: 'v1',
+  prev,
+  batches: [],
+  commit: 0,
+  round: 0,
+  echo: false,
+  ...more,
+});
+
+/** The order of the leader `v1` to read the log from the scribe `source`. */
+export const fetchOf = (term: number, source: string, upTo: EntryId): Fetch => ({
+  kind: 'fetch',
+  leaderTimeoutMillis: 0,
+  term,
+  incarnation: 'v1',
+  source,
+  upTo,
 });
 
 /** A worker with links to three scribes and another worker, and its own clock. */
@@ -64,6 +89,15 @@ export class Bench {
     this.linkWorker('v1');
   }
 
+  /** Leads term 1, and scribes a and b have acknowledged its no-op. */
+  static leading(): Bench {
+    const bench = new Bench();
+    bench.lead();
+    bench.acknowledge('scribe:a', at(1, 1));
+    bench.acknowledge('scribe:b', at(1, 1));
+    return bench;
+  }
+
   linkWorker(incarnation: string): WorkerEffects {
     const peer = { role: 'worker', identity: { workerId: 'v', incarnation, address: 'v:1' } } as const;
     return this.core.step({ kind: 'linkUp', from: `worker:${incarnation}`, peer }, this.now);
@@ -75,18 +109,7 @@ export class Bench {
 
   /** Of the worker `incarnation`, which leads `term`. */
   append(term: number, prev: EntryId, batches: readonly Batch[], commit: number, incarnation = 'v1'): WorkerEffects {
-    return this.receive(`worker:${incarnation}`, {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term,
-      incarnation,
-      prev,
-      batches,
-      commit,
-      round: 0,
-      echo: false,
-    });
+    return this.receive(`worker:${incarnation}`, appendOf(term, prev, { incarnation, batches, commit }));
   }
 
   /** Let time pass until the machine probes; the round it asks with. */
@@ -114,7 +137,6 @@ export class Bench {
   /** A scribe's word, in the leader's own term, that it holds everything up to `durable`; of the append of a `round`. */
   acknowledge(from: PeerKey, durable: EntryId, conflict: EntryId | null = null, round = 0): WorkerEffects {
     const { term } = this.core;
-    const micros = { fsyncMicros: 0 };
     return this.receive(from, {
       kind: 'appendReply',
       leaseMillis: this.#leaseMillis,
@@ -123,7 +145,7 @@ export class Bench {
       durable,
       conflict,
       round,
-      ...micros,
+      fsyncMicros: 0,
     });
   }
 

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
 import { type Read, scribeKey } from '../../../src/core/messages.ts';
 import type { Batch } from '../../../src/core/types.ts';
-import { at, Bench, batch, sent } from './bench.ts';
+import { appendOf, at, Bench, batch, fetchOf, sent } from './bench.ts';
 
 describe('a worker that accepted entries of a leader and then campaigns', () => {
   /** Entries 2 and 3 of term 5 accepted; then a donor that ends at 3@6 makes the candidate step back to entry 1. */
@@ -41,14 +41,7 @@ describe('a worker that accepted entries of a leader and then campaigns', () => 
   test('R17: a commit index does not reach entries that took the place of accepted ones', () => {
     const { bench, read } = steppedBack();
     const batches = [batch(2, 6), batch(3, 6)];
-    bench.receive('scribe:a', {
-      kind: 'readReply',
-      request: read.request,
-      outcome: 'entries',
-      batches,
-      hint: at(0, 0),
-      commit: at(0, 0),
-    });
+    bench.readReply('scribe:a', read, { batches });
     assert.deepEqual(bench.core.tail, at(3, 6));
     // The leader of term 5 was thought gone and is not; it knows entries 2 and 3, its own, to be committed.
     const { commits } = bench.append(5, at(1, 1), [], 3);
@@ -61,17 +54,7 @@ describe('a learner', () => {
   test('R15: answers every probing append, however often the leader starts over', () => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1, 'configuration'), batch(2, 5)], 1);
-    const probe = {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term: 5,
-      incarnation: 'v1',
-      prev: at(2, 5),
-      batches: [],
-      commit: 1,
-      round: 0,
-    } as const;
+    const probe = appendOf(5, at(2, 5), { commit: 1 });
     const durable = (effects: WorkerEffects) => sent(effects, 'appendReply').map((reply) => reply.durable);
     for (let time = 0; time < 2; time++) {
       assert.deepEqual(durable(bench.receive('worker:v1', { ...probe, echo: true })), [at(2, 5)]);
@@ -84,14 +67,7 @@ describe('a learner that was told to fetch', () => {
   test('R16, R17: a new leader ends it, so a late answer never cuts what was accepted from that leader', () => {
     const bench = new Bench();
     bench.append(4, at(0, 0), [batch(1, 1), batch(2, 1), batch(3, 2)], 1);
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 4,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(6, 4),
-    } as const;
+    const fetch = fetchOf(4, 'a', at(6, 4));
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.deepEqual(read?.prev, at(3, 2));
     bench.linkWorker('x1');
@@ -129,14 +105,7 @@ describe('a learner and what comes late', () => {
       bench.core.step({ kind: 'applied', index }, bench.now);
     }
     bench.append(1, at(4, 1), [batch(5, 1)], 4);
-    const late = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 1,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(2, 1),
-    } as const;
+    const late = fetchOf(1, 'a', at(2, 1));
     const effects = bench.receive('worker:v1', late);
     assert.deepEqual(sent(effects, 'read'), []);
     assert.deepEqual(sent(effects, 'appendReply')[0]?.durable, at(5, 1));
@@ -145,14 +114,7 @@ describe('a learner and what comes late', () => {
   test('P03 R6: a conflict with an end that its log no longer has cuts nothing that the leader sent meanwhile', () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1), batch(2, 1)], 1);
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 4,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(6, 4),
-    } as const;
+    const fetch = fetchOf(4, 'a', at(6, 4));
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.deepEqual(read?.prev, at(2, 1));
     bench.append(4, at(1, 1), [batch(2, 4), batch(3, 4)], 1);

@@ -6,10 +6,7 @@ import { at, Bench, batch, sent } from './bench.ts';
 
 /** Leads term 1 with entry 1 committed and entry 2 acknowledged by scribe a alone, whose link was then made anew. */
 const reconnected = (): { bench: Bench; round: number } => {
-  const bench = new Bench();
-  bench.lead();
-  bench.acknowledge('scribe:a', at(1, 1));
-  bench.acknowledge('scribe:b', at(1, 1));
+  const bench = Bench.leading();
   bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
   bench.acknowledge('scribe:a', at(2, 1));
   assert.equal(bench.core.commit, 1);

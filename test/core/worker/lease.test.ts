@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { Message } from '../../../src/core/messages.ts';
 import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Term } from '../../../src/core/types.ts';
-import { at, Bench, configuration, sent } from './bench.ts';
+import { appendOf, at, Bench, configuration, sent } from './bench.ts';
 
 const LEASE = 150;
 /** With five percent of drift allowed either way. */
@@ -27,15 +27,7 @@ function scribe(maxLeaseMillis: number, now: number, presumedLeaseMillis = maxLe
 
 /** A heartbeat of v, leader of term 1, that asks for a lease; what was promised. */
 function hear(core: ScribeCore, now: number): number {
-  const append = {
-    kind: 'append',
-    leaderTimeoutMillis: 0,
-    term: 1,
-    incarnation: 'v1',
-    prev: at(1, 1),
-    batches: [],
-    commit: 0,
-  } as const;
+  const append = appendOf(1, at(1, 1));
   const message = { ...append, round: 1, echo: true, leaseMillis: LEASE };
   const { sends } = core.step({ kind: 'message', from: 'worker:v1', message }, now);
   return sends.flatMap((send) => (send.message.kind === 'appendReply' ? [send.message.leaseMillis] : []))[0] ?? -1;

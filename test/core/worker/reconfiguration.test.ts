@@ -6,7 +6,7 @@ import type { MembershipChange } from '../../../src/core/membership.ts';
 import type { Message } from '../../../src/core/messages.ts';
 import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Configuration } from '../../../src/core/types.ts';
-import { at, Bench, batch, configuration, sent } from './bench.ts';
+import { appendOf, at, Bench, batch, configuration, sent } from './bench.ts';
 
 const nonVoter = { scribeId: 'd', storageUuid: 'd', address: 'd:1' };
 const replaceC: MembershipChange = { kind: 'replace', scribeId: 'c', member: nonVoter };
@@ -14,10 +14,7 @@ const abd = [...configuration.scribes.slice(0, 2), nonVoter];
 
 /** Leads with entry 1 committed, and has been asked for a change as request 7. */
 const asked = (change: MembershipChange) => {
-  const bench = new Bench();
-  bench.lead();
-  bench.acknowledge('scribe:a', at(1, 1));
-  bench.acknowledge('scribe:b', at(1, 1));
+  const bench = Bench.leading();
   bench.core.step({ kind: 'change', request: 7, change }, bench.now);
   return { bench };
 };
@@ -263,17 +260,7 @@ describe('a scribe that its own log does not name', () => {
     const receive = (message: Message) => step({ kind: 'message', from: 'worker:w1', message });
     return { core, receive };
   };
-  const append = {
-    kind: 'append',
-    leaderTimeoutMillis: 0,
-    leaseMillis: 0,
-    term: 1,
-    incarnation: 'w1',
-    prev: at(0, 0),
-    commit: 0,
-    round: 0,
-    echo: true,
-  } as const;
+  const append = appendOf(1, at(0, 0), { incarnation: 'w1', echo: true });
   const notice = (told: Configuration, committed = true) =>
     ({
       kind: 'configurationNotice',

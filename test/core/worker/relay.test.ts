@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
 import { type PeerKey, workerKey } from '../../../src/core/messages.ts';
-import { at, Bench, batch, sent } from './bench.ts';
+import { at, Bench, batch, fetchOf, sent } from './bench.ts';
 
 const [A, B] = ['scribe:a', 'scribe:b'] as const;
 const HEARTBEAT_MILLIS = 50;
@@ -130,28 +130,14 @@ describe('a learner that is named a scribe', () => {
     bench.linkWorker('x1');
     bench.append(3, at(0, 0), [batch(1, 3)], 0, 'x1');
     bench.campaign();
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 2,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(1, 2),
-    } as const;
+    const fetch = fetchOf(2, 'a', at(1, 2));
     bench.receive('worker:v1', fetch);
     assert.equal(bench.core.role, 'candidate');
   });
 
   test('R17 R20: applies as far as the leader says is committed, and reads there', () => {
     const bench = new Bench();
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 1,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(3, 1),
-    } as const;
+    const fetch = fetchOf(1, 'a', at(3, 1));
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.ok(read !== undefined);
     const asked = bench.core.step({ kind: 'read', request: 7 }, bench.now);

@@ -2,14 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
-import { at, Bench, batch, sent } from './bench.ts';
+import { at, Bench, batch, fetchOf, sent } from './bench.ts';
 
 /** Leads term 1; entry 1 is committed, worker v follows and is acknowledged to hold it. */
 function leading(): Bench {
-  const bench = new Bench();
-  bench.lead();
-  bench.acknowledge('scribe:a', at(1, 1));
-  bench.acknowledge('scribe:b', at(1, 1));
+  const bench = Bench.leading();
   bench.receive('worker:v1', { kind: 'follow', tail: at(1, 1) });
   bench.acknowledge('worker:v1', at(1, 1));
   return bench;
@@ -176,14 +173,7 @@ describe('a worker that is to take over', () => {
   test('R16: reads nothing any more on the word of the leader before it once it leads', () => {
     const bench = following();
     const [probe] = sent(bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) }), 'probe');
-    const fetch = {
-      kind: 'fetch',
-      leaderTimeoutMillis: 0,
-      term: 1,
-      incarnation: 'v1',
-      source: 'a',
-      upTo: at(9, 1),
-    } as const;
+    const fetch = fetchOf(1, 'a', at(9, 1));
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.ok(probe !== undefined && read !== undefined);
     const grant = { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted', tail: at(2, 1) } as const;

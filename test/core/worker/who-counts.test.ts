@@ -29,10 +29,7 @@ const probed = (bench: Bench, names: readonly string[]) => {
 
 describe('who counts', () => {
   test('P28: a leader that a majority does not hear changes no members, and leads no more', () => {
-    const bench = new Bench();
-    bench.lead();
-    bench.acknowledge('scribe:a', at(1, 1));
-    bench.acknowledge('scribe:b', at(1, 1));
+    const bench = Bench.leading();
     bench.core.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
     const fewer = bench.core.configuration;
     assert.equal(fewer.configuration.scribes.length, 2);

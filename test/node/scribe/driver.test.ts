@@ -7,7 +7,7 @@ import type { Message, PeerKey } from '../../../src/core/messages.ts';
 import type { Batch } from '../../../src/core/types.ts';
 import { ScribeDriver } from '../../../src/node/scribe/driver.ts';
 import type { IndexRange, LogStore } from '../../../src/node/scribe/log-store.ts';
-import { at, batch, configuration } from '../../core/worker/bench.ts';
+import { appendOf, at, batch, configuration } from '../../core/worker/bench.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const LEADER: PeerKey = 'worker:v1';
@@ -53,18 +53,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
   const acknowledged = (): number[] =>
     sent.flatMap(({ message }) => (message.kind === 'appendReply' ? message.durable.index : []));
   const append = (...batches: Batch[]): void =>
-    receive(LEADER, {
-      kind: 'append',
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      term: 1,
-      incarnation: 'v1',
-      prev: at(4, 1),
-      batches,
-      commit: 4,
-      round: 1,
-      echo: true,
-    });
+    receive(LEADER, appendOf(1, at(4, 1), { batches, commit: 4, round: 1, echo: true }));
   /** Another scribe answers the request for a damaged batch with this copy. */
   const offer = (copy: Batch): void => {
     const read = sent.findLast(({ message }) => message.kind === 'read')?.message;

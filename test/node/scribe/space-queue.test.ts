@@ -4,6 +4,7 @@ import { describe, test } from 'node:test';
 import type { Append, Message } from '../../../src/core/messages.ts';
 import type { Batch } from '../../../src/core/types.ts';
 import { type FreeSpace, SpaceQueue } from '../../../src/node/scribe/space-queue.ts';
+import { appendOf } from '../../core/worker/bench.ts';
 
 /** So many bytes of batches are taken; votes and the like as long as there is a reserve. */
 class Disk implements FreeSpace {
@@ -20,18 +21,7 @@ class Disk implements FreeSpace {
 
 const id = { index: 1, term: 1 };
 const batches = (...sizes: number[]): Batch[] => sizes.map((size) => ({ bytes: new Uint8Array(size) }) as Batch);
-const append = (...sizes: number[]): Append => ({
-  kind: 'append',
-  leaderTimeoutMillis: 0,
-  leaseMillis: 0,
-  term: 1,
-  incarnation: 'v1',
-  prev: id,
-  batches: batches(...sizes),
-  commit: 0,
-  round: 0,
-  echo: false,
-});
+const append = (...sizes: number[]): Append => appendOf(1, id, { batches: batches(...sizes) });
 const vote: Message = { kind: 'vote', term: 2, incarnation: 'v1', tail: id };
 const fetch: Message = { kind: 'fetch', leaderTimeoutMillis: 0, term: 1, incarnation: 'v1', source: 'b', upTo: id };
 const read: Message = { kind: 'read', request: 1, prev: id, asOf: null, maxBytes: 1 };
