@@ -11,9 +11,8 @@ describe('certificates', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
   const file = join(cluster, 'cluster.json');
-  const certificate = async (...args: readonly string[]): Promise<string> => {
-    return await succeed('certificate', ...args, '--cluster', file);
-  };
+  const certificate = (...args: readonly string[]): Promise<string> =>
+    succeed('certificate', ...args, '--cluster', file);
 
   test('init makes them where a scribe is on another host, and says what it means to have none', async () => {
     const scribes = ['--scribe', 'a=db-1.example:7101'];

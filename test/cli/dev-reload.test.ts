@@ -66,9 +66,7 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
     await startDev();
     await client.propose(Buffer.from('count'));
   });
-  after(async () => {
-    await stopDev();
-  });
+  after(() => stopDev());
 
   test('takes an imported file that is saved by rename', async () => {
     save('label.ts.new', label('renamed'));

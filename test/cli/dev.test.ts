@@ -248,8 +248,8 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
       async () =>
         readFileSync(join(directory, 'a', 'segment-0000000000000001.log')).includes(KEY_VALUE_STORE.name) || undefined,
     );
-  const takeSnapshot = async (directory: string): Promise<void> =>
-    await succeed('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'));
+  const takeSnapshot = (directory: string): Promise<unknown> =>
+    succeed('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'));
 
   for (const [evidence, leave] of [
     ['log', logNamesMachine],

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { type Finished, scriptorium } from '../../src/tools/cluster/command.ts';
+import type { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 
 /** Starts the command and leaves it running; its standard output is piped. */
@@ -24,7 +24,7 @@ export async function succeed(...args: readonly string[]): Promise<string> {
 }
 
 /** Runs the command on a cluster, where it must succeed. Returns its standard output. */
-export const operate = ({ clusterFile }: Cluster, ...args: readonly string[]): Promise<string> =>
+export const operate = ({ clusterFile }: LocalCluster, ...args: readonly string[]): Promise<string> =>
   succeed(...args, '--cluster', clusterFile);
 
 /** Runs the command, and sends it SIGINT when a line on its standard error is matched by `begun`. */

@@ -51,9 +51,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
       indexes.push((await client.propose(command(sequence))).index);
     await client.close();
   });
-  after(async () => {
-    await cluster.stop();
-  });
+  after(() => cluster.stop());
 
   test('finds every acknowledged entry', async () => {
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), ENTRIES);

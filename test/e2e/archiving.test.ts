@@ -13,20 +13,16 @@ import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
-async function succeeds(...words: readonly string[]): Promise<string> {
-  return await succeed(...words);
-}
-
 test('the log decides where the archive is, and nothing is uploaded without its key', async () => {
   const path = temporaryDirectory();
   const at = (name: string): string => join(path, name);
-  for (const name of ['key', 'other-key']) await succeeds('archive', 'key', at(name));
+  for (const name of ['key', 'other-key']) await succeed('archive', 'key', at(name));
   const workerFlags = ['--archive', at('first'), '--archive-key', at('key')];
   await withCluster({ scribes: 1, workers: 1, workerFlags }, async (cluster) => {
     const where = ['--cluster', cluster.clusterFile];
     const status = async () => (await cluster.workerStatus('w1'))!;
     await until('the archive is set', async () => archiveFigures(await status())?.progress?.index || undefined);
-    assert.match(await succeeds('status', ...where), /archive .*first; encrypted; through entry/);
+    assert.match(await succeed('status', ...where), /archive .*first; encrypted; through entry/);
 
     const mixed = await scriptorium('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
     assert.match(mixed.stderr, /a new key needs a new URL/);
@@ -39,23 +35,23 @@ test('the log decides where the archive is, and nothing is uploaded without its 
     const broken = await scriptorium('archive', 'set', at('file'), '--archive-key', at('key'), ...where);
     assert.match(broken.stdout, /FAILS: .*ENOTDIR/);
 
-    await succeeds('snapshot', 'take', '--compact', ...where);
-    assert.match(await succeeds('archive', 'set', at('second'), '--archive-days', '7', ...where), /encrypted; keeps 7/);
+    await succeed('snapshot', 'take', '--compact', ...where);
+    assert.match(await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where), /encrypted; keeps 7/);
     assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
 
     // A planned stop leaves nothing behind, although no other leader follows.
     await using client = await Client.connect({ workers: [cluster.workers[0]!.address] });
     const { firstIndex } = await client.fillBatch([Buffer.alloc(10)]);
     await cluster.process('w1').stop();
-    const verified = await succeeds('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
+    const verified = await succeed('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
     assert.ok(JSON.parse(verified).spans.at(-1).last.index >= firstIndex, verified);
 
     await cluster.startWorker('w1');
-    await succeeds('archive', 'off', ...where);
+    await succeed('archive', 'off', ...where);
     await cluster.process('w1').stop();
     await cluster.startWorker('w1');
     await client.fillBatch([Buffer.alloc(10)]);
-    assert.match(await succeeds('status', ...where), /archive OFF, although a worker names .*first/);
+    assert.match(await succeed('status', ...where), /archive OFF, although a worker names .*first/);
   });
 });
 
@@ -65,14 +61,14 @@ test('the log and the snapshots of a Redis engine are archived', NEEDS_REDIS, as
     const { leader } = await roles(cluster);
     const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');
     await write();
-    await succeeds('snapshot', 'take', '--cluster', cluster.clusterFile);
+    await succeed('snapshot', 'take', '--cluster', cluster.clusterFile);
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;
     await until('all is archived', async () => {
       const { index, snapshotIndex } = archiveFigures(await cluster.workerStatus(leader.id))?.progress ?? {};
       return ((index ?? 0) >= commitIndex && snapshotIndex) || undefined;
     });
-    const { spans } = JSON.parse(await succeeds('archive', 'verify', path, '--json'));
+    const { spans } = JSON.parse(await succeed('archive', 'verify', path, '--json'));
     assert.deepEqual([spans.length, spans[0].first.index, spans[0].last.index >= commitIndex], [1, 1, true]);
   });
 });

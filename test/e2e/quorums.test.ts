@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
@@ -20,10 +21,12 @@ const get = async (client: Client, key: string) => await client.read(encodeQuery
 const set = async (client: Client, key: string, deadlineMillis = 10_000) =>
   await client.propose(encodeCommand(words('SET', key, 'there')), { deadlineMillis });
 
+const members = (cluster: Cluster, ...args: readonly string[]) => operate(cluster, 'members', ...args);
+
 describe('quorums that are not majorities', () => {
   test('P27 P30: one of three scribes commits while its leader lives, and nobody leads again without all three', () =>
     withCluster({ workers: 2, initFlags: ONE_OF_THREE }, async (cluster) => {
-      assert.match(await operate(cluster, 'members', 'list'), /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m);
+      assert.match(await members(cluster, 'list'), /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m);
       const workers = cluster.workers.map(({ address }) => address);
       await using client = await Client.connect({ workers });
       await cluster.process('b').killHard();
@@ -41,7 +44,7 @@ describe('quorums that are not majorities', () => {
 
   test('P27: numbers come and go while the cluster serves; what is unsafe, or not said, is refused and changes nothing', () =>
     withCluster({ workers: 2 }, async (cluster) => {
-      assert.match(await operate(cluster, 'members', 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
+      assert.match(await members(cluster, 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
       const change = ['members', 'quorums', '--cluster', cluster.clusterFile];
       await assertRefused([...change, '--commit-quorum', '1', '--vote-quorum', '2'], {
         exit: 1,
@@ -49,7 +52,7 @@ describe('quorums that are not majorities', () => {
         reason: /takes a vote quorum of at least 3$/,
       });
       assert.match(
-        await operate(cluster, 'members', 'quorums', ...ONE_OF_THREE),
+        await members(cluster, 'quorums', ...ONE_OF_THREE),
         /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
       );
       const remove = ['members', 'remove', '--cluster', cluster.clusterFile, '--id', 'c'];
@@ -58,20 +61,10 @@ describe('quorums that are not majorities', () => {
         code: 'CHANGE_REFUSED',
         reason: /were chosen for 3 scribes: say .* for 2, /,
       });
-      await operate(cluster, 'members', 'quorums', ...ONE_OF_THREE); // asked twice
-      const fewer = await operate(
-        cluster,
-        'members',
-        'remove',
-        '--id',
-        'c',
-        '--commit-quorum',
-        '1',
-        '--vote-quorum',
-        '2',
-      );
+      await members(cluster, 'quorums', ...ONE_OF_THREE); // asked twice
+      const fewer = await members(cluster, 'remove', '--id', 'c', '--commit-quorum', '1', '--vote-quorum', '2');
       assert.match(fewer, /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
-      const listed = JSON.parse(await operate(cluster, 'members', 'quorums', '--majorities', '--json'));
+      const listed = JSON.parse(await members(cluster, 'quorums', '--majorities', '--json'));
       assert.deepEqual([listed.quorums, listed.changing], [{ commit: 2, vote: 2, chosen: false }, false]);
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       await set(client, 'after');

@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
@@ -18,12 +18,10 @@ const STATES = budget(5_000, 4_000_000);
 const STATES_TO_BUG = 100_000;
 const MIN_STATES = budget(100_000, 1_000_000);
 
+const cores = await loadOpened([]);
+
 describe('model', () => {
-  let core: Awaited<ReturnType<typeof loadOpened>>;
   let states = 0;
-  before(async () => {
-    core = await loadOpened([]);
-  });
 
   for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
     test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {

@@ -33,12 +33,6 @@ export class Ghost {
     return position !== undefined && this.nodes[position] === node;
   }
 
-  /** The committed node that starts at `firstIndex`. */
-  startingAt(firstIndex: number): LogNode | undefined {
-    const position = this.#positions.get(firstIndex);
-    return position === undefined ? undefined : this.nodes[position];
-  }
-
   /** The configurations under which what is committed may have become so, newest first: of the committed log. */
   get configurations(): readonly Configuration[] {
     return configurationsSince(this.nodes[0] as LogNode, this.tip);

@@ -30,21 +30,21 @@ function overwrite(file: string, offset: number, bytes: Uint8Array): void {
 
 /** A closed journal of which the body of batch 7 was overwritten. */
 async function damagedDirectory(): Promise<{ directory: string; offset: number }> {
-  const directory = temporaryDirectory();
-  const { journal, durable } = await freshJournalOf(directory);
-  await durable;
-  await journal.close();
+  const directory = await soundDirectory();
   const file = join(directory, 'segment-0000000000000001.log');
   const offset = findBatch(file, batchAt(7));
   overwrite(file, offset + 1000, new Uint8Array(300));
   return { directory, offset };
 }
 
-async function freshJournalOf(directory: string): Promise<{ journal: TestJournal['journal']; durable: Promise<void> }> {
+async function soundDirectory(): Promise<string> {
+  const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   let ticket = 0;
   for (let index = 1; index <= BATCHES; index++) ticket = opened.journal.append(batchAt(index));
-  return { journal: opened.journal, durable: opened.durable(ticket) };
+  await opened.durable(ticket);
+  await opened.journal.close();
+  return directory;
 }
 
 async function open(context: TestContext, directory: string, options: Partial<JournalOptions>): Promise<TestJournal> {
@@ -88,10 +88,7 @@ test('S09 S11: repair takes the very batch that was lost and nothing else, and o
 });
 
 test('S53: the scrubber finds what rots while the journal is open, and tells of it', async (context) => {
-  const directory = temporaryDirectory();
-  const { journal, durable } = await freshJournalOf(directory);
-  await durable;
-  await journal.close();
+  const directory = await soundDirectory();
   const file = join(directory, 'segment-0000000000000001.log');
   const offset = findBatch(file, batchAt(BATCHES));
   // An open journal that nobody waits for keeps no process alive.

@@ -20,6 +20,7 @@ import {
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../src/base/errors.ts';
 import { inspectDirectory } from '../../src/storage/journal.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
 
 /** A bit of a file turned, or a file cut to a length. */

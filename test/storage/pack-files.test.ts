@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import {
   decodeCatalogFile,
   PackFiles,
@@ -23,7 +23,7 @@ const golden = (name: string): Buffer =>
   Buffer.from(readFileSync(join(ROOT, 'test', 'golden', 'disk', name), 'ascii').replaceAll(/\s/g, ''), 'hex');
 const pieces = (bytes: Uint8Array) => [...piecesOf(NAME, [bytes])].map((piece) => checkPiece(NAME, piece));
 
-async function stored(context: TestContext) {
+async function stored() {
   const scratch = temporaryDirectory();
   const open = (clusterId = NAME.clusterId) => PackFiles.open(scratch, clusterId);
   const files = await open();
@@ -32,8 +32,8 @@ async function stored(context: TestContext) {
   return { files, open, folder, path: join(folder, packFileName(NAME.id)) };
 }
 
-test('a pack and a catalog are written and read as committed', async (context) => {
-  const { files, open, folder, path } = await stored(context);
+test('a pack and a catalog are written and read as committed', async () => {
+  const { files, open, folder, path } = await stored();
   await files.retain(CATALOG);
   assert.deepEqual(readFileSync(path), golden('pack-v1.hex'));
   assert.deepEqual(readFileSync(join(folder, 'CATALOG')), golden('catalog-v1.hex'));
@@ -42,8 +42,8 @@ test('a pack and a catalog are written and read as committed', async (context) =
   assert.deepEqual(checkPiece(NAME, await again.read(NAME.id, 0, 1)).data, Buffer.from('records'));
 });
 
-test("a pack that is cut, changed in one bit or another cluster's is damaged", async (context) => {
-  const { open, path } = await stored(context);
+test("a pack that is cut, changed in one bit or another cluster's is damaged", async () => {
+  const { open, path } = await stored();
   await assert.rejects((await open('ab'.repeat(16))).read(NAME.id, 0, 1), { code: 'CORRUPT' });
   const good = readFileSync(path);
   const flipped = [...bitFlips(good)].filter(({ bit }) => bit % 7 === 0).map(({ bytes }) => Buffer.from(bytes));
@@ -62,8 +62,8 @@ test('a damaged or foreign catalog counts as none, so it deletes nothing', () =>
   for (const bytes of prefixes(good)) assert.equal(decodeCatalogFile(NAME.clusterId, bytes), null);
 });
 
-test('a pack that lacks a piece leaves nothing behind, and the earlier copy as it was', async (context) => {
-  const { files, folder, path } = await stored(context);
+test('a pack that lacks a piece leaves nothing behind, and the earlier copy as it was', async () => {
+  const { files, folder, path } = await stored();
   const [first, , third] = pieces(Buffer.alloc(1_200_000));
   for (const some of [[first!], [first!, third!]])
     await assert.rejects(files.store(NAME.id, some), { code: 'CORRUPT' });

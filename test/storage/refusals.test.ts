@@ -93,7 +93,7 @@ test('S52: a link, a FIFO or a directory named like a segment is refused without
 
 test('S32: a file system without direct I/O is refused by name, unless buffering is allowed', {
   skip: !hasTmpfs,
-}, async (context) => {
+}, async () => {
   const directory = temporaryDirectory('/dev/shm');
   const format = { directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES };
   await assert.rejects(Journal.format(format), (error: Error & { code?: string }) => {

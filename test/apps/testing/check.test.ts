@@ -1,14 +1,13 @@
 /** `checkMachine` passes a sound state machine, and names each kind of fault with its shortest sequence. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { type CheckOptions, checkMachine, MachineCheckError } from '../../../src/testing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import shop from './machines/shop-1.ts';
 
-const moduleOf = (context: TestContext, text: string): URL =>
-  pathToFileURL(join(writeTree({ 'machine.ts': text }), 'machine.ts'));
+const moduleOf = (text: string): URL => pathToFileURL(join(writeTree({ 'machine.ts': text }), 'machine.ts'));
 
 /** A machine with the commands `open` and `act`. `act` runs `body` once it is open; the query `peek` runs `peek`. */
 const typed = ({ top = '', body = '', peek = '' }): string => `

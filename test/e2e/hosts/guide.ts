@@ -4,7 +4,6 @@ import { cpSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
 import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-process.ts';
-import { operate } from '../../cli/program.ts';
 import { ROOT } from '../../harness/root.ts';
 import type { HostNumber, Network } from './network.ts';
 

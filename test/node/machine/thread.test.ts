@@ -8,8 +8,7 @@ import { promisify } from 'node:util';
 import { MachineHost } from '../../../src/node/machine/host.ts';
 import { writeTree } from '../../harness/temporary.ts';
 
-const moduleOf = (context: TestContext, text: string): URL =>
-  pathToFileURL(join(writeTree({ 'machine.mjs': text }), 'machine.mjs'));
+const moduleOf = (text: string): URL => pathToFileURL(join(writeTree({ 'machine.mjs': text }), 'machine.mjs'));
 
 async function start(context: TestContext, text: string): Promise<MachineHost> {
   const host = await MachineHost.start({ module: moduleOf(text) });

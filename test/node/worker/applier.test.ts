@@ -5,12 +5,12 @@ import type { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { Batch } from '../../../src/core/types.ts';
 import { namingCommand } from '../../../src/node/machine/code.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
+import { CodeLibrary } from '../../../src/node/machine/programs/library.ts';
 import { Applier } from '../../../src/node/worker/apply/applier.ts';
 import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
 import { encodeBatch, encodeSwapBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
-import { codeOf } from '../machine/modules.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 
@@ -68,8 +68,10 @@ test('M12: reads that come faster than they are answered never keep a committed 
 });
 
 const TALLY = new URL('../../e2e/tally/tally-1.js', import.meta.url);
-const TALLIES = await Promise.all([1, 2].map((version) => codeOf(new URL(`tally-${version}.js`, TALLY))));
-const tally = (version: number) => TALLIES[version - 1]!;
+const TALLIES = await Promise.all(
+  [1, 2].map((version) => CodeLibrary.open({ module: new URL(`tally-${version}.js`, TALLY) })),
+);
+const tally = (version: number) => TALLIES[version - 1]!.own;
 
 for (const isSkipped of [false, true]) {
   test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {

@@ -11,43 +11,42 @@ import { type ClientReply, decodeReply, encodeRequest } from '../../../src/wire/
 import { encodeResults } from '../../../src/wire/results.ts';
 import { REQUESTS } from '../../wire/samples.ts';
 
-/** What an operator may order; no test here does. */
-const NO_ADMIN_COMMANDS = {
+/** Each test replaces what it asks for. */
+const UNASKED: ClientBackend = {
+  leaderAddress: () => null,
+  status: () => ({}),
+  watchWorkers: () => () => {},
+  propose: () => assert.fail('nothing is proposed'),
+  read: () => assert.fail('nothing is read'),
+  changeMembers: () => assert.fail('nothing is changed'),
   skip: () => assert.fail('nothing is skipped'),
   override: () => assert.fail('nothing is overridden'),
   swap: () => assert.fail('nothing is swapped'),
   takeSnapshot: () => assert.fail('no snapshot is asked for'),
 };
-/** All of a link but `send` and `outboxBytes`. */
-const OPEN_LINK = {
+
+const linkOf = (send: Link['send'], outboxBytes = 0): Link => ({
+  send,
+  outboxBytes,
   received: 0,
   abort: () => {},
   setHandlers: () => {},
   certified: null,
   remote: 'test',
   close: () => assert.fail('closed'),
-};
+});
 
 describe('the client desk', () => {
   test('keeps nothing of a frame after its handler has returned', () => {
     const queries: Uint8Array[] = [];
     const backend: ClientBackend = {
-      leaderAddress: () => null,
-      propose: () => assert.fail('nothing was proposed'),
-      ...NO_ADMIN_COMMANDS,
-      changeMembers: () => Promise.reject(new Error('not asked for')),
+      ...UNASKED,
       read: (query) => {
         queries.push(query);
         return new Promise(() => {});
       },
-      status: () => ({}),
-      watchWorkers: () => () => {},
     };
-    const link: Link = {
-      send: () => true,
-      outboxBytes: 0,
-      ...OPEN_LINK,
-    };
+    const link = linkOf(() => true);
     const query = Buffer.from('a question');
     const frame = new Uint8Array(encodeRequest({ kind: 'query', request: 1, deadlineMillis: 100, query }));
     openClientConnection(link, backend).message(Buffer.from(frame.buffer));
@@ -61,20 +60,11 @@ describe('the client desk', () => {
     const small = { failed: false, bytes: Buffer.from('small') };
     const results = encodeResults([half, half, small]);
     const backend: ClientBackend = {
-      leaderAddress: () => null,
+      ...UNASKED,
       propose: ({ settle }) => settle({ kind: 'applied', firstIndex: 7, results }),
-      ...NO_ADMIN_COMMANDS,
-      changeMembers: () => Promise.reject(new Error('not asked for')),
-      read: () => Promise.reject(new Error('not asked for')),
-      status: () => ({}),
-      watchWorkers: () => () => {},
     };
     const send = (frame: Uint8Array): boolean => sent.push(frame) > 0;
-    const link: Link = {
-      send,
-      outboxBytes: 0,
-      ...OPEN_LINK,
-    };
+    const link = linkOf(send);
     const section = Buffer.concat(['one', 'two', 'three'].map((text) => encodeEntry(Buffer.from(text))));
     openClientConnection(link, backend).message(
       encodeRequest({ kind: 'propose', request: 1, deadlineMillis: 100, evenIfFull: false, count: 3, section }),
@@ -91,24 +81,15 @@ describe('the client desk', () => {
 
   test('C12: an error that nobody expected leaves the outcome unknown', async () => {
     const backend: ClientBackend = {
-      leaderAddress: () => null,
-      propose: () => assert.fail('nothing was proposed'),
-      ...NO_ADMIN_COMMANDS,
+      ...UNASKED,
       changeMembers: () => Promise.reject(new RangeError('broken')),
-      read: () => assert.fail('nothing was read'),
-      status: () => ({}),
-      watchWorkers: () => () => {},
     };
     const reply = await new Promise<ClientReply>((resolve) => {
       const send = (frame: Uint8Array): boolean => {
         resolve(decodeReply(frame));
         return true;
       };
-      const link: Link = {
-        send,
-        outboxBytes: 0,
-        ...OPEN_LINK,
-      };
+      const link = linkOf(send);
       const change = { kind: 'remove', scribeId: 'a' } as const;
       openClientConnection(link, backend).message(encodeRequest({ kind: 'changeMembers', request: 1, change }));
     });
@@ -118,21 +99,8 @@ describe('the client desk', () => {
 
   test('a snapshot is refused: scribes store it', () => {
     const replies: ClientReply[] = [];
-    const backend: ClientBackend = {
-      leaderAddress: () => null,
-      propose: () => assert.fail('something was proposed'),
-      ...NO_ADMIN_COMMANDS,
-      changeMembers: () => assert.fail('something was changed'),
-      read: () => assert.fail('something was read'),
-      status: () => ({}),
-      watchWorkers: () => () => {},
-    };
-    const link: Link = {
-      send: (frame) => replies.push(decodeReply(frame)) > 0,
-      outboxBytes: 0,
-      ...OPEN_LINK,
-    };
-    const desk = openClientConnection(link, backend);
+    const link = linkOf((frame) => replies.push(decodeReply(frame)) > 0);
+    const desk = openClientConnection(link, UNASKED);
     const { writeBlock, completeObject, listObjects, readBlock } = REQUESTS;
     for (const request of [writeBlock, completeObject, listObjects, readBlock]) {
       desk.message(encodeRequest(request));
@@ -145,24 +113,16 @@ describe('the client desk', () => {
   test('C05: large answers to a client that has many on their way are left out, and what became of it is said', async () => {
     const large = Buffer.alloc(1024 * 1024);
     const backend: ClientBackend = {
-      leaderAddress: () => null,
+      ...UNASKED,
       propose: ({ count, settle }) => {
         const results = [large, Buffer.from('small')].slice(0, count).map((bytes) => ({ failed: false, bytes }));
         settle({ kind: 'applied', firstIndex: 7, results: encodeResults(results) });
       },
-      ...NO_ADMIN_COMMANDS,
-      changeMembers: () => assert.fail('nothing was changed'),
       read: () => Promise.resolve(large),
-      status: () => ({}),
-      watchWorkers: () => () => {},
     };
     const replies: ClientReply[] = [];
     const send = (frame: Uint8Array): boolean => replies.push(decodeReply(frame)) > 0;
-    const link: Link = {
-      send,
-      outboxBytes: 5 * MAX_FRAME_BYTES,
-      ...OPEN_LINK,
-    };
+    const link = linkOf(send, 5 * MAX_FRAME_BYTES);
     const desk = openClientConnection(link, backend);
     const section = Buffer.concat(['one', 'two'].map((text) => encodeEntry(Buffer.from(text))));
     desk.message(

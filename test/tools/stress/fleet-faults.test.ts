@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
@@ -18,13 +18,13 @@ import { temporaryDirectory } from '../../harness/temporary.ts';
 const hostAt = (root: string): Host =>
   ({ name: 'here', root, run: (script: string) => runCommand('sh', '-c', script) }) as unknown as Host;
 
-function scratchHost(context: TestContext): Host {
+function scratchHost(): Host {
   const scratch = temporaryDirectory();
   return hostAt(scratch);
 }
 
-test('a fault that fails half way is undone, and names its host', async (context) => {
-  const host = scratchHost(context);
+test('a fault that fails half way is undone, and names its host', async () => {
+  const host = scratchHost();
   const mark = join(host.root, 'mark');
   const harm = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
   await assert.rejects(
@@ -34,8 +34,8 @@ test('a fault that fails half way is undone, and names its host', async (context
   assert.deepEqual(readdirSync(host.root, { recursive: true }), ['undo']);
 });
 
-test('the watchdog undoes a fault without the controller, which then does not undo it again', async (context) => {
-  const host = scratchHost(context);
+test('the watchdog undoes a fault without the controller, which then does not undo it again', async () => {
+  const host = scratchHost();
   const log = join(host.root, 'log');
   const harm = { host, apply: `echo applied >>${log}; echo "$undo"`, undo: `echo undone >>${log}` };
   await whileHarmed('pause', [harm], async ([printed = '']) => {
@@ -54,8 +54,8 @@ test('the watchdog undoes a fault without the controller, which then does not un
   assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');
 });
 
-test('a server that cannot be brought back does not keep its fleet from being removed', async (context) => {
-  const host = scratchHost(context);
+test('a server that cannot be brought back does not keep its fleet from being removed', async () => {
+  const host = scratchHost();
   const harm = { host, apply: 'echo "$undo"', undo: `${UNLESS_REMOVED}\nfalse` };
   await whileHarmed('wipe', [harm], async ([printed = '']) => {
     assert.equal((await runCommand('sh', printed.trim())).code, 1);
@@ -63,8 +63,8 @@ test('a server that cannot be brought back does not keep its fleet from being re
   });
 });
 
-test('a disk to which another program writes is left alone, and an nft that is refused does not count', async (context) => {
-  const { root: disk } = scratchHost(context);
+test('a disk to which another program writes is left alone, and an nft that is refused does not count', async () => {
+  const { root: disk } = scratchHost();
   const root = join(disk, 'fleet');
   mkdirSync(root);
   // The scratch directory poses as a disk of its own.

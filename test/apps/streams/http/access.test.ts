@@ -5,7 +5,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
-import { describe, type TestContext, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { may } from '../../../../src/apps/streams/http/access.ts';
 import type { Exchange } from '../../../../src/apps/streams/http/exchange.ts';
 import type { HttpPort } from '../../../../src/apps/streams/http/port.ts';
@@ -21,7 +21,7 @@ import { closing, headOf, LIBRARIES, openHttp, send } from './ports.ts';
 const shop = newToken('shop', { read: ['orders/', 'news'], write: ['orders/'] });
 const other = newToken('other', { read: [''], write: [] });
 
-function withTokens(context: TestContext) {
+function withTokens() {
   const directory = temporaryDirectory();
   const tokens = join(directory, 'tokens.json');
   writeFileSync(tokens, formatTokenFile([shop.entry, other.entry]));
@@ -40,7 +40,7 @@ for (const { library, transport, skip } of LIBRARIES)
       fetch(`http://${port.address}/${target}`, { method, headers: token ? { authorization: `Bearer ${token}` } : {} });
 
     test('limit by prefix and by right, and serve in the query only to read', async (t) => {
-      const port = await openHttp(t, { transport, tokens: withTokens(t).tokens }, handle);
+      const port = await openHttp(t, { transport, tokens: withTokens().tokens }, handle);
       const cases = [
         [200, 'POST', 'orders/1', shop.token],
         [200, 'GET', 'news', shop.token],
@@ -59,7 +59,7 @@ for (const { library, transport, skip } of LIBRARIES)
     });
 
     test('follow the file: a removed token loses its open reads, and a broken file changes nothing', async (t) => {
-      const { tokens } = withTokens(t);
+      const { tokens } = withTokens();
       const port = await openHttp(t, { transport, tokens, limits: { stopMillis: 1 } }, handle);
       const [removed] = [shop, other].map(({ token }) =>
         send(t, port, headOf(`GET /news?live=sse&access_token=${token}`)),
@@ -98,7 +98,7 @@ describe('off loopback', { concurrency: true }, () => {
   }
 
   test('the port does not start without TLS or without tokens', async (t) => {
-    const { tokens, directory } = withTokens(t);
+    const { tokens, directory } = withTokens();
     const security = securityOf(await certify());
     for (const options of [
       { host },
@@ -115,7 +115,7 @@ describe('off loopback', { concurrency: true }, () => {
   test("it shows the worker's certificate, also a renewed one, and serves nothing plain", async (t) => {
     const [first, second] = [await certify(), await certify()];
     const security = securityOf(first);
-    const port = await openHttp(t, { host, security, tokens: withTokens(t).tokens }, handle);
+    const port = await openHttp(t, { host, security, tokens: withTokens().tokens }, handle);
     assert.equal(await overTls(port, first.bundle), 200);
     security.credentials.replace(second);
     assert.equal(await overTls(port, second.bundle), 200);
@@ -123,7 +123,7 @@ describe('off loopback', { concurrency: true }, () => {
   });
 
   test('it shows a certificate of its own, and follows its files', async (t) => {
-    const { tokens, directory } = withTokens(t);
+    const { tokens, directory } = withTokens();
     const install = async (): Promise<string> => {
       const { key, certificates, bundle } = await certify();
       writeFileSync(join(directory, 'tls.key'), key);
@@ -139,7 +139,7 @@ describe('off loopback', { concurrency: true }, () => {
 });
 
 test('`token add` prints a token that opens the port, and stores only its hash', async (t) => {
-  const tokens = join(withTokens(t).directory, 'new.json');
+  const tokens = join(withTokens().directory, 'new.json');
   const token = async (...args: string[]) => await scriptorium('token', ...args, '--file', tokens);
   const made = (await token('add', '--name', 'a', '--read', '*', '--write', 'x/')).stdout.trim();
   assert.ok(!readFileSync(tokens, 'utf8').includes(made));
