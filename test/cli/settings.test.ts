@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 
 const options = {
   basePort: integer({ description: 'First port.', defaultValue: 7000, minimum: 1, maximum: 65_535, unit: 'port' }),
-  id: identifier({ description: 'Id.', defaultValue: undefined }),
+  id: identifier({ description: 'Id.' }),
   json: toggle({ description: 'JSON.' }),
   scribe: scribeList({ description: 'Scribes.' }),
   scribes: addresses({ description: 'Addresses.' }),

@@ -22,7 +22,6 @@ export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 export const clusterContacts = {
   cluster: filePath({
     description: `Cluster file: where the scribes are; without any address ${DEFAULT_CLUSTER_FILE}.`,
-    defaultValue: undefined,
   }),
   scribes: addresses({ description: 'Scribes to ask, where there is no cluster file.' }),
   workers: addresses({ description: 'Workers to ask, besides those that the scribes know.' }),

@@ -13,7 +13,6 @@ export interface MachineModule {
 
 export const machineOption = filePath({
   description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; without it the key-value store.`,
-  defaultValue: undefined,
 });
 
 /** Rejects with BAD_OPTION if there is no such file. */

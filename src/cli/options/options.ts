@@ -35,12 +35,13 @@ export function parseOption<T>(option: Option<T>, given: unknown, named: string)
 
 export interface Wording<T> {
   readonly description: string;
-  readonly defaultValue: T;
+  /** Without one, the setting is undefined unless the user gives it. */
+  readonly defaultValue?: T;
 }
 
-export function integer<T extends number | undefined = number>(
+export function integer<T extends number | undefined = undefined>(
   wording: Wording<T> & { readonly minimum: number; readonly maximum: number; readonly unit?: string },
-): Option<number | T> {
+): Option<number | NoInfer<T>> {
   const { minimum, maximum, unit } = wording;
   const rule = `a whole number from ${minimum} to ${maximum}`;
   const shown = wording.defaultValue === undefined ? '' : `, default ${wording.defaultValue}`;
@@ -48,7 +49,7 @@ export function integer<T extends number | undefined = number>(
     kind: 'single',
     placeholder: unit ?? 'number',
     description: `${wording.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
-    defaultValue: wording.defaultValue,
+    defaultValue: wording.defaultValue as T,
     parse(given) {
       const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
       if (typeof value !== 'number' || !Number.isSafeInteger(value)) return refuse(given, rule);
@@ -66,7 +67,7 @@ export function integers(wording: {
   readonly unit?: string;
 }): Option<readonly number[]> {
   const { defaultValue, ...rest } = wording;
-  const each = integer({ ...rest, defaultValue: undefined });
+  const each = integer(rest);
   return {
     kind: 'list',
     placeholder: `${each.placeholder},…`,
@@ -77,7 +78,7 @@ export function integers(wording: {
 }
 
 /** Declares a share of something, from 0 to 1. */
-export function share(wording: Wording<number>): Option<number> {
+export function share(wording: Required<Wording<number>>): Option<number> {
   return {
     kind: 'single',
     placeholder: 'share',
@@ -181,11 +182,11 @@ const withDefault = (wording: Wording<string | undefined>): string =>
 
 export const text =
   (rule: TextRule) =>
-  <T extends string | undefined>(wording: Wording<T>): Option<string | T> => ({
+  <T extends string | undefined = undefined>(wording: Wording<T>): Option<string | NoInfer<T>> => ({
     kind: 'single',
     placeholder: rule.placeholder,
     description: withDefault(wording),
-    defaultValue: wording.defaultValue,
+    defaultValue: wording.defaultValue as T,
     parse: (given) => checked(rule, given),
   });
 
@@ -230,7 +231,9 @@ function isJson(value: string): boolean {
   }
 }
 
-export function choice<const C extends string>(wording: Wording<C> & { readonly choices: readonly C[] }): Option<C> {
+export function choice<const C extends string>(
+  wording: Required<Wording<C>> & { readonly choices: readonly C[] },
+): Option<C> {
   return {
     kind: 'single',
     placeholder: wording.choices.join('|'),
@@ -253,10 +256,7 @@ export function choices<const C extends string>(wording: {
     placeholder: 'name,…',
     description: `${wording.description} (${named})`,
     defaultValue: [],
-    parse: (given) =>
-      (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>
-        typeof item === 'string' ? item.split(',').map(one) : [one(item)],
-      ),
+    parse: (given) => itemsOf(given).map(one),
   };
 }
 

@@ -9,7 +9,6 @@ export const peerOptions = {
   secretFile: filePath({
     description:
       'File with the secret from which all certificates are made; its holder can do everything. With --peers.',
-    defaultValue: undefined,
   }),
 };
 

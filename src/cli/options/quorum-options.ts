@@ -4,8 +4,7 @@ import type { QuorumChoice } from '../../core/membership.ts';
 import type { Quorums } from '../../core/types.ts';
 import { badOption, integer, type Settings, toggle } from './options.ts';
 
-const scribes = (description: string) =>
-  integer({ description, defaultValue: undefined, minimum: 1, maximum: MAX_SCRIBES, unit: 'scribes' });
+const scribes = (description: string) => integer({ description, minimum: 1, maximum: MAX_SCRIBES, unit: 'scribes' });
 
 export const quorumNumbers = {
   commitQuorum: scribes(

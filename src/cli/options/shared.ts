@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { type Access, openSecurity } from '../../net/security.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { addresses, choice, directoryPath, filePath, integer, toggle } from './options.ts';
+import { address, addresses, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({
   description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
@@ -18,12 +18,19 @@ export const logLevel = choice({
   choices: ['debug', 'info', 'warn', 'error', 'silent'],
 });
 
+export const advertise = address({
+  description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
+});
+
+export const admin = address({
+  description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
+});
+
 export const reservedDescriptors = integer({
   description:
     'Descriptors that connections to this server never take, for its files and its own links; without it half of the limit (ulimit -n), 1024 at most',
   minimum: 16,
   maximum: 1_000_000,
-  defaultValue: undefined,
 });
 
 export const allowBuffered = toggle({
@@ -39,7 +46,6 @@ export const workers = addresses({ description: 'Workers to ask, where the scrib
 export const tls = directoryPath({
   description:
     'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
-  defaultValue: undefined,
 });
 
 /** Where certificates are: where the user says, or in `tls` beside a file or in a directory; null if there are none. */

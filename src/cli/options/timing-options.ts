@@ -12,7 +12,6 @@ export const electionTimeoutMillis = integer({
 
 export const heartbeatMillis = integer({
   description: 'How often a leader is heard, at most a third of the election time-out; without it a fifth.',
-  defaultValue: undefined,
   minimum: HEARTBEAT_BOUNDS.min,
   maximum: HEARTBEAT_BOUNDS.max,
   unit: 'milliseconds',

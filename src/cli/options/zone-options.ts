@@ -4,12 +4,11 @@ import { addresses, identifier, integer } from './options.ts';
 
 export const zone = identifier({
   description: 'Label of the servers that can fail together with this one, such as a rack.',
-  defaultValue: undefined,
 });
 
 export const placementOptions = {
   zone,
-  leaderZone: identifier({ description: 'Zone in which the leader should be.', defaultValue: undefined }),
+  leaderZone: identifier({ description: 'Zone in which the leader should be.' }),
   spares: addresses({ description: 'Blank scribes, started with `scribe --join`, that replace dead ones unasked.' }),
   replaceAfterSeconds: integer({
     description: 'How long a scribe must be dead before one of --spares replaces it.',

@@ -45,7 +45,6 @@ const common = {
   cluster,
   ca: directoryPath({
     description: 'Directory of the certificate authority; without it `ca` beside the cluster file.',
-    defaultValue: undefined,
   }),
   json,
 };
@@ -147,12 +146,9 @@ const makeCertificate = (role: CertifiedRole): Command =>
     examples: [`${EXAMPLE_NAMES[role]} --cluster data/cluster.json`],
     operands: ['name'],
     options: {
-      name: identifier({ description: `Name of the ${role}.`, defaultValue: undefined }),
+      name: identifier({ description: `Name of the ${role}.` }),
       ...common,
-      outDir: directoryPath({
-        description: 'Directory to make; without it NAME/tls beside the cluster file.',
-        defaultValue: undefined,
-      }),
+      outDir: directoryPath({ description: 'Directory to make; without it NAME/tls beside the cluster file.' }),
       host: hosts({
         description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
       }),
@@ -244,7 +240,7 @@ const revokeCertificates = defineCommand({
   examples: ['client/app --cluster data/cluster.json'],
   operands: ['holder'],
   options: {
-    holder: certificateHolder({ description: 'Who, such as client/app.', defaultValue: undefined }),
+    holder: certificateHolder({ description: 'Who, such as client/app.' }),
     ...common,
   },
   async run(settings) {
@@ -302,7 +298,7 @@ const fromSecret = (group: CommandGroup): Command =>
     examples: ['app --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file secret --out-dir app'],
     operands: ['name'],
     options: {
-      name: identifier({ description: 'Name of the holder.', defaultValue: undefined }),
+      name: identifier({ description: 'Name of the holder.' }),
       ...peerOptions,
       role: choice({
         description:
@@ -310,10 +306,7 @@ const fromSecret = (group: CommandGroup): Command =>
         defaultValue: 'client',
         choices: ['client', 'admin', 'worker'],
       }),
-      outDir: directoryPath({
-        description: 'Directory for cluster.json and tls; without it NAME.',
-        defaultValue: undefined,
-      }),
+      outDir: directoryPath({ description: 'Directory for cluster.json and tls; without it NAME.' }),
       days: certificateDays,
       json,
     },

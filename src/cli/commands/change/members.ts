@@ -191,7 +191,7 @@ const addMember = defineCommand({
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
     ...whom,
-    nonVoter: address({ description: `${nonVoter}.`, defaultValue: undefined }),
+    nonVoter: address({ description: `${nonVoter}.` }),
     ...quorumChoice,
     allowZoneRisk,
     waitSeconds,
@@ -217,7 +217,7 @@ const removeMember = defineCommand({
   examples: ['--cluster data/cluster.json --id c'],
   options: {
     ...whom,
-    id: identifier({ description: 'The scribe that leaves.', defaultValue: undefined }),
+    id: identifier({ description: 'The scribe that leaves.' }),
     ...quorumChoice,
     allowZoneRisk,
     waitSeconds,
@@ -242,11 +242,8 @@ const replaceMember = defineCommand({
   examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
   options: {
     ...whom,
-    id: identifier({ description: 'The scribe whose disk is to go.', defaultValue: undefined }),
-    nonVoter: address({
-      description: `${nonVoter}; without it where the old one did.`,
-      defaultValue: undefined,
-    }),
+    id: identifier({ description: 'The scribe whose disk is to go.' }),
+    nonVoter: address({ description: `${nonVoter}; without it where the old one did.` }),
     allowZoneRisk,
     waitSeconds,
     json,

@@ -17,20 +17,11 @@ import { archiveKey, archiveSource, until } from '../../services/archive/options
 import { stepProgress } from '../../step-progress.ts';
 
 const options = {
-  machine: filePath({ description: 'State-machine module to check.', defaultValue: undefined }),
-  baseline: filePath({
-    description: 'State-machine module that runs today: the answers of both are compared.',
-    defaultValue: undefined,
-  }),
-  dir: directoryPath({
-    description: 'Directory of a scribe that does not run, or a copy of one.',
-    defaultValue: undefined,
-  }),
-  cluster: filePath({
-    description: "A running cluster's file: the log is read from its archive and its scribes.",
-    defaultValue: undefined,
-  }),
-  from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.', defaultValue: undefined }),
+  machine: filePath({ description: 'State-machine module to check.' }),
+  baseline: filePath({ description: 'State-machine module that runs today: the answers of both are compared.' }),
+  dir: directoryPath({ description: 'Directory of a scribe that does not run, or a copy of one.' }),
+  cluster: filePath({ description: "A running cluster's file: the log is read from its archive and its scribes." }),
+  from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.' }),
   until,
   archiveKey,
   tls,

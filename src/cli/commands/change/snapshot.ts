@@ -66,7 +66,7 @@ const exportSnapshotCommand = defineCommand({
   options: {
     cluster,
     tls,
-    out: filePath({ description: 'File to write; it must not exist.', defaultValue: undefined }),
+    out: filePath({ description: 'File to write; it must not exist.' }),
     json,
   },
   async run({ out, json: asJson, ...access }) {

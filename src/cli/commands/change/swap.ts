@@ -13,7 +13,6 @@ import { print, printJson } from '../../output.ts';
 const options = {
   machine: filePath({
     description: 'The new state-machine module. It must lie beside the old one on the host of the leader.',
-    defaultValue: undefined,
   }),
   replay: toggle({
     description: 'The new module builds the state from the log; for old code without a working snapshot.',

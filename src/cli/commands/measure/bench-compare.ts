@@ -25,8 +25,8 @@ const conditions = list({
 });
 
 const options = {
-  before: filePath({ description: 'Report of `bench --out`.', defaultValue: undefined }),
-  after: filePath({ description: 'Report that is compared with it.', defaultValue: undefined }),
+  before: filePath({ description: 'Report of `bench --out`.' }),
+  after: filePath({ description: 'Report that is compared with it.' }),
   failIf: conditions({
     description: 'End with 5 if this holds for any load and is more than chance; throughput, p50, p90, p99 or p999.',
   }),

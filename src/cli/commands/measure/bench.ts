@@ -56,13 +56,12 @@ const options = {
   }),
   cluster: filePath({
     description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
-    defaultValue: undefined,
   }),
   workers: addresses({ description: 'Workers of a running cluster, where there is no cluster file.' }),
   tls,
   loadOn,
   allowLogGrowth,
-  redis: address({ description: 'For kv: a running worker or Redis to measure.', defaultValue: undefined }),
+  redis: address({ description: 'For kv: a running worker or Redis to measure.' }),
   against: list({
     placeholder: 'store',
     rule: `one of ${OTHERS.join(', ')}`,
@@ -90,7 +89,6 @@ const options = {
   entropy: share({ description: 'Share of random bytes in each value.', defaultValue: 1 }),
   rate: integer({
     description: 'Writes due each second, however long the answers take; without it every caller waits for its answer.',
-    defaultValue: undefined,
     minimum: 1,
     maximum: 10_000_000,
   }),
@@ -118,7 +116,6 @@ const options = {
   dir: directoryPath({
     description:
       'The disk that is measured, and where an own cluster is put; without it the temporary directory, if that is a disk.',
-    defaultValue: undefined,
   }),
   scribeCount: integer({
     description: 'Number of scribes of an own cluster.',
@@ -135,15 +132,9 @@ const options = {
   }),
   transport,
   allowBuffered,
-  html: filePath({ description: 'Write a page with charts and findings to this file.', defaultValue: undefined }),
-  out: filePath({
-    description: 'Write the report to this file, as JSON for programs and `bench compare`.',
-    defaultValue: undefined,
-  }),
-  hlog: filePath({
-    description: 'Write a HdrHistogram log to this file, with a histogram per second.',
-    defaultValue: undefined,
-  }),
+  html: filePath({ description: 'Write a page with charts and findings to this file.' }),
+  out: filePath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
+  hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
 };
 
 type BenchSettings = Settings<typeof options>;

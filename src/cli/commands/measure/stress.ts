@@ -45,7 +45,6 @@ const options = {
   }),
   seed: integer({
     description: 'Decides which faults come in which order; without it another one each time.',
-    defaultValue: undefined,
     minimum: 0,
     maximum: 2 ** 32,
   }),
@@ -63,7 +62,6 @@ const options = {
   }),
   cluster: filePath({
     description: 'Cluster file: write to this running cluster and judge it instead; only a fleet gets faults.',
-    defaultValue: undefined,
   }),
   tls,
   experiment: choice({
@@ -78,10 +76,7 @@ const options = {
     maximum: 10_000_000,
   }),
   faultCount: integer({ description: 'Faults of an experiment.', defaultValue: 20, minimum: 1, maximum: 100_000 }),
-  outDir: directoryPath({
-    description: 'Directory for the histories, logs and report; without it `stress-SEED`.',
-    defaultValue: undefined,
-  }),
+  outDir: directoryPath({ description: 'Directory for the histories, logs and report; without it `stress-SEED`.' }),
 };
 
 const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {

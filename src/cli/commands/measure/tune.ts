@@ -52,14 +52,12 @@ const options = {
   cluster: filePath({
     description:
       'Cluster file: tune this running cluster, whose settings come back afterwards; without it a cluster is made and removed.',
-    defaultValue: undefined,
   }),
   tls,
   loadOn,
   allowLogGrowth,
   dir: directoryPath({
     description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
-    defaultValue: undefined,
   }),
   seconds: integer({
     description: 'How long it takes, about.',
@@ -86,8 +84,8 @@ const options = {
   }),
   transport,
   allowBuffered,
-  out: filePath({ description: 'Write the report to this file, as JSON.', defaultValue: undefined }),
-  html: filePath({ description: 'Write the report as a page with charts to this file.', defaultValue: undefined }),
+  out: filePath({ description: 'Write the report to this file, as JSON.' }),
+  html: filePath({ description: 'Write the report as a page with charts to this file.' }),
 };
 
 async function writing(file: string | undefined, action: (file: string) => Promise<void>): Promise<void> {

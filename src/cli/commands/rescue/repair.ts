@@ -14,11 +14,10 @@ import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, tellFailure } from '../watch/inspect.ts';
 
 const options = {
-  dir: directoryPath({ description: "A scribe's directory that no process has open.", defaultValue: undefined }),
+  dir: directoryPath({ description: "A scribe's directory that no process has open." }),
   apply: toggle({ description: 'Do what is listed; without it nothing is changed.' }),
   cut: cutPlace({
     description: 'End the log at this place, which must be the one listed; what it would lose is listed with it.',
-    defaultValue: undefined,
   }),
   json,
 };

@@ -9,7 +9,6 @@ import { print, printJson } from '../../output.ts';
 const options = {
   index: integer({
     description: 'Index of the entry, as errors and the logs of the workers name it.',
-    defaultValue: undefined,
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),

@@ -19,17 +19,10 @@ const options = {
   from: directoryPaths({
     description: 'Directories of all scribes that are left, none of them running; repeat for each.',
   }),
-  into: directoryPath({
-    description: 'Directory to make the new cluster in, blank or absent.',
-    defaultValue: undefined,
-  }),
-  confirmCluster: clusterIdentifier({
-    description: 'First confirmation: the id of the lost cluster.',
-    defaultValue: undefined,
-  }),
+  into: directoryPath({ description: 'Directory to make the new cluster in, blank or absent.' }),
+  confirmCluster: clusterIdentifier({ description: 'First confirmation: the id of the lost cluster.' }),
   confirmPlan: planConfirmation({
     description: 'Second confirmation: the number that is printed with what would be done.',
-    defaultValue: undefined,
   }),
   withoutColdRecords: toggle({
     description: 'Go on although old records of named logs are only in the archive. The new cluster cannot read them.',

@@ -37,7 +37,6 @@ const options = {
   dir: directoryPath({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
   scribeCount: integer({
     description: 'Number of scribes; without it as many as the directory has, or 3.',
-    defaultValue: undefined,
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
@@ -45,7 +44,6 @@ const options = {
   basePort: integer({
     description:
       'Scribes listen on the ports above it, workers from 20 above on; without it what the directory has, or 7100.',
-    defaultValue: undefined,
     minimum: 1,
     maximum: 65_535 - 200,
     unit: 'port',

@@ -47,7 +47,7 @@ const up = defineCommand({
   examples: ['--ssh vm1,vm2,vm3 --dir /mnt/nvme'],
   options: {
     ssh: sshNames({ description: 'The hosts, as ssh takes them.' }),
-    dir: directoryPath({ description: 'Directory on the hosts in which one folder is made.', defaultValue: undefined }),
+    dir: directoryPath({ description: 'Directory on the hosts in which one folder is made.' }),
     outDir: directoryPath({
       description: 'Directory here for cluster file and certificates.',
       defaultValue: './fleet',
@@ -55,11 +55,10 @@ const up = defineCommand({
     addresses: hosts({ description: 'Where the hosts reach each other, in the order of --ssh; without it found out.' }),
     port: integer({
       description: `First port: that of the scribes, and workers have the next; without it ${DEFAULT_PORT}.`,
-      defaultValue: undefined,
       minimum: 1024,
       maximum: 65_534,
     }),
-    sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.', defaultValue: undefined }),
+    sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.' }),
     replace: sshNames({ description: 'Hosts whose disk is lost: each gets a new scribe in place of its old one.' }),
   },
   async run({ ssh, dir, outDir, addresses, port, sshConfig, replace }) {
@@ -127,7 +126,7 @@ const logs = defineCommand({
   examples: ['--id w1 --follow'],
   options: {
     cluster,
-    id: identifier({ description: 'The one server whose log is printed.', defaultValue: undefined }),
+    id: identifier({ description: 'The one server whose log is printed.' }),
     lines: integer({ description: 'Last lines of each log.', defaultValue: 20, minimum: 0, maximum: 1_000_000 }),
     follow: toggle({ description: 'Go on printing new lines.' }),
   },

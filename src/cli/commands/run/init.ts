@@ -49,24 +49,17 @@ const NOT_ARCHIVED = 'the new cluster is not archived until its workers are star
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
   scribe: scribeList({ description: 'A scribe of the new cluster and where it will listen; repeat for each.' }),
-  cluster: filePath({ description: 'Cluster file of an existing cluster; with --only.', defaultValue: undefined }),
-  snapshot: filePath({
-    description: 'Begin with the state in this file, which `snapshot export` has made.',
-    defaultValue: undefined,
-  }),
-  from: archiveSource({
-    description: 'Begin with the history in this archive: s3://BUCKET/PREFIX or a folder.',
-    defaultValue: undefined,
-  }),
+  cluster: filePath({ description: 'Cluster file of an existing cluster; with --only.' }),
+  snapshot: filePath({ description: 'Begin with the state in this file, which `snapshot export` has made.' }),
+  from: archiveSource({ description: 'Begin with the history in this archive: s3://BUCKET/PREFIX or a folder.' }),
   until,
   archiveKey,
   archive: url({
     description: "With --from: the new cluster's own archive, with the same key. It takes logs that its disks cannot.",
-    defaultValue: undefined,
   }),
   archiveDays: archiveOptions.archiveDays,
   ...quorumNumbers,
-  only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.', defaultValue: undefined }),
+  only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.' }),
   segmentMebibytes: integer({
     description: 'Size of a journal segment file.',
     defaultValue: 64,

@@ -32,7 +32,15 @@ import {
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
-import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+import {
+  admin,
+  advertise,
+  allowBuffered,
+  json,
+  logLevel,
+  reservedDescriptors,
+  transport,
+} from '../../options/shared.ts';
 import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { zone } from '../../options/zone-options.ts';
 
@@ -72,29 +80,18 @@ function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBy
 }
 
 const options = {
-  dir: directoryPath({
-    description: 'Directory made by `scriptorium init`, or by --join or --peers.',
-    defaultValue: undefined,
-  }),
+  dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join or --peers.' }),
   join: filePath({
     description:
       'Cluster file: a blank --dir becomes the home of the non-voter --id, which waits for `members add` or `members replace`.',
-    defaultValue: undefined,
   }),
-  id: identifier({ description: 'Name of the non-voter, with --join.', defaultValue: undefined }),
+  id: identifier({ description: 'Name of the non-voter, with --join.' }),
   listen: address({
     description:
       'Address to listen on, without certificates a loopback address; by default the one in the cluster file beside the directory.',
-    defaultValue: undefined,
   }),
-  advertise: address({
-    description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
-    defaultValue: undefined,
-  }),
-  admin: address({
-    description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
-    defaultValue: undefined,
-  }),
+  advertise,
+  admin,
   zone,
   ...peerOptions,
   ...securityOptions,

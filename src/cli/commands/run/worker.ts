@@ -34,7 +34,7 @@ import {
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
-import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+import { admin, advertise, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { placementOptions } from '../../options/zone-options.ts';
 import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
@@ -42,40 +42,25 @@ import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
 const options = {
-  id: identifier({
-    description: 'Name of this worker, for people; with --peers it makes one up.',
-    defaultValue: undefined,
-  }),
-  cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.', defaultValue: undefined }),
-  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', defaultValue: undefined }),
+  id: identifier({ description: 'Name of this worker, for people; with --peers it makes one up.' }),
+  cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.' }),
+  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.' }),
   scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
-  listen: address({
-    description: 'Address for clients and other workers; without certificates a loopback address.',
-    defaultValue: undefined,
-  }),
-  advertise: address({
-    description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
-    defaultValue: undefined,
-  }),
-  resp: address({ description: 'Address for Redis clients; none without it.', defaultValue: undefined }),
+  listen: address({ description: 'Address for clients and other workers; without certificates a loopback address.' }),
+  advertise,
+  resp: address({ description: 'Address for Redis clients; none without it.' }),
   redisUsers: filePath({
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile; needs --engine.",
-    defaultValue: undefined,
   }),
-  admin: address({
-    description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
-    defaultValue: undefined,
-  }),
+  admin,
   machine: machineOption,
   machineOptions: jsonText({
     description: "The argument of the state machine's factory, the same on all workers; needs --machine.",
-    defaultValue: undefined,
   }),
   ...httpOptions,
   ...engineOptions,
   sentinel: address({
     description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
-    defaultValue: undefined,
   }),
   snapshotLogMib: integer({
     description: 'Size of the log since the last snapshot at which the next is taken; 0: never.',
@@ -86,7 +71,6 @@ const options = {
   }),
   retainLogMib: integer({
     description: 'Keep the log before a snapshot until this much follows it; default: 1/4 of --snapshot-log-mib.',
-    defaultValue: undefined,
     minimum: 0,
     maximum: 1024 * 1024,
     unit: 'MiB',
@@ -102,7 +86,6 @@ const options = {
   maxBatchBytes: integer({
     description:
       'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
-    defaultValue: undefined,
     minimum: BATCH_BYTES.min,
     maximum: BATCH_BYTES.max,
     unit: 'bytes',

@@ -11,10 +11,7 @@ import { note, print, printJson } from '../../output.ts';
 
 const options = {
   ...clusterContacts,
-  out: filePath({
-    description: 'Write what a bug report needs into this new file: no keys, commands or state.',
-    defaultValue: undefined,
-  }),
+  out: filePath({ description: 'Write what a bug report needs into this new file: no keys, commands or state.' }),
   json,
 };
 

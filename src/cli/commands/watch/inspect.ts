@@ -8,7 +8,7 @@ import { json } from '../../options/shared.ts';
 import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: directoryPath({ description: "A scribe's directory.", defaultValue: undefined }),
+  dir: directoryPath({ description: "A scribe's directory." }),
   blocks: integer({ description: 'Newest blocks listed.', defaultValue: 10, minimum: 0, maximum: 100_000 }),
   json,
 };

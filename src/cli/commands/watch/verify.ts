@@ -14,12 +14,8 @@ import { describeVerdict, inspectJournal } from './inspect.ts';
 const options = {
   dir: directoryPath({
     description: "A scribe's directory: every block of it is read and checked, nothing is written.",
-    defaultValue: undefined,
   }),
-  cluster: filePath({
-    description: "A running cluster's file: the scribes' committed logs are compared.",
-    defaultValue: undefined,
-  }),
+  cluster: filePath({ description: "A running cluster's file: the scribes' committed logs are compared." }),
   tls,
   json,
 };

@@ -62,11 +62,8 @@ const set = defineCommand({
   examples: ['s3://backups/orders --cluster data/cluster.json --archive-days 30'],
   options: {
     ...archiveOptions,
-    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers.', defaultValue: undefined }),
-    archiveKey: filePath({
-      description: 'File with a new key, which all workers need too; without it the key stays.',
-      defaultValue: undefined,
-    }),
+    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers.' }),
+    archiveKey: filePath({ description: 'File with a new key, which all workers need too; without it the key stays.' }),
     cluster,
     workers,
     tls,
@@ -112,7 +109,7 @@ const key = defineCommand({
   name: 'key',
   summary: 'write a new key for --archive-key into a new file',
   examples: ['archive.key'],
-  options: { file: filePath({ description: 'The file to make.', defaultValue: undefined }), json },
+  options: { file: filePath({ description: 'The file to make.' }), json },
   operands: ['file'],
   async run({ file, json: asJson }) {
     if (file === undefined) throw badOption('a file is needed');
@@ -153,8 +150,8 @@ const verify = defineCommand({
   summary: 'read all of an archive, and show what can be restored; exit 5 for a hole or damage',
   examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],
   options: {
-    from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.', defaultValue: undefined }),
-    cluster: filePath({ description: "A running cluster's file: its archive is meant.", defaultValue: undefined }),
+    from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
+    cluster: filePath({ description: "A running cluster's file: its archive is meant." }),
     archiveKey,
     tls,
     json,

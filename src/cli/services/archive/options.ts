@@ -8,12 +8,10 @@ import { filePath, integer, type Option, refuse, type Settings, text, url } from
 export const archiveOptions = {
   archive: url({
     description: 'Archive the log to s3://BUCKET/PREFIX or a shared folder; later, `archive set` changes it.',
-    defaultValue: undefined,
   }),
-  archiveKey: filePath({ description: 'File with the key that encrypts the archive.', defaultValue: undefined }),
+  archiveKey: filePath({ description: 'File with the key that encrypts the archive.' }),
   archiveDays: integer({
     description: 'So far back the archive must stay restorable; without it nothing is deleted.',
-    defaultValue: undefined,
     minimum: 1,
     maximum: MAX_RETENTION_DAYS,
     unit: 'days',
@@ -33,10 +31,7 @@ export const archiveSource = text({
   test: (value) => value !== '',
 });
 
-export const archiveKey = filePath({
-  description: 'File with the key that the archive is encrypted with.',
-  defaultValue: undefined,
-});
+export const archiveKey = filePath({ description: 'File with the key that the archive is encrypted with.' });
 
 /** A time without a zone is refused: hosts differ in theirs, and hours of writes would be lost or kept by mistake. */
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i;

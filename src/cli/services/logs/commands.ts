@@ -24,9 +24,9 @@ const logName = text({
   test: (value) => NAME.test(value),
 });
 const index = (description: string) =>
-  integer({ description, unit: 'index', minimum: 1, maximum: Number.MAX_SAFE_INTEGER, defaultValue: undefined });
+  integer({ description, unit: 'index', minimum: 1, maximum: Number.MAX_SAFE_INTEGER });
 
-const log = logName({ description: 'Name of the log.', defaultValue: undefined });
+const log = logName({ description: 'Name of the log.' });
 const fromIndex = index('First record to print; without it the oldest.');
 const format = choice({
   description: 'A record is a line, a line of JSON with "text" or "base64", or a u32 length (little-endian) and bytes.',
@@ -89,7 +89,6 @@ const read = defineCommand({
       description: 'Records to print at most.',
       minimum: 1,
       maximum: 2 ** 32 - 1,
-      defaultValue: undefined,
     }),
     format,
     ...clusterContacts,
@@ -152,7 +151,7 @@ const list = defineCommand({
   summary: 'print the names of the logs in order; with --json their indexes and bytes too',
   examples: ['--prefix order-'],
   options: {
-    prefix: logName({ description: 'Only logs whose names begin with this.', defaultValue: undefined }),
+    prefix: logName({ description: 'Only logs whose names begin with this.' }),
     ...clusterContacts,
     json,
   },

@@ -36,7 +36,6 @@ const importCommand = defineCommand({
     }),
     destination: url({
       description: "URL of any worker's Redis port; its password may be in REDIS_DESTINATION_PASSWORD.",
-      defaultValue: undefined,
     }),
     cutOver: toggle({ description: 'Cut over as soon as the cluster has caught up, without asking.' }),
     maxPauseMillis: integer({
@@ -121,7 +120,7 @@ const exportCommand = defineCommand({
   operands: ['backup'],
   options: {
     backup: filePath({ description: 'A file that `snapshot export` has written.', defaultValue: '' }),
-    out: filePath({ description: 'File to write; it must not exist.', defaultValue: undefined }),
+    out: filePath({ description: 'File to write; it must not exist.' }),
     json,
   },
   async run({ backup, out, json: asJson }) {

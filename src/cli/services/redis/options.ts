@@ -6,12 +6,8 @@ export const SENTINEL_NAME = 'scriptorium';
 export const engineOptions = {
   engine: filePath({
     description: 'Redis server that holds the state: redis-server, valkey-server, or the path of such a program.',
-    defaultValue: undefined,
   }),
-  engineConfig: filePath({
-    description: 'File with settings for the program of --engine, like redis.conf.',
-    defaultValue: undefined,
-  }),
+  engineConfig: filePath({ description: 'File with settings for the program of --engine, like redis.conf.' }),
   engineAllow: list({
     placeholder: 'command',
     rule: 'the name of a command, like vadd or json.set',

@@ -11,8 +11,8 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 
 const group: CommandGroup = { name: 'token', summary: 'add, list or remove the tokens of the HTTP port' };
 
-const file = filePath({ description: 'Token file, as workers get it with --http-tokens.', defaultValue: undefined });
-const name = identifier({ description: 'Name of the token, for people.', defaultValue: undefined });
+const file = filePath({ description: 'Token file, as workers get it with --http-tokens.' });
+const name = identifier({ description: 'Name of the token, for people.' });
 
 /** The empty prefix is spelled out, so that an unset variable of the shell does not grant everything. */
 const ALL = '*';

@@ -4,15 +4,10 @@ import { address, badOption, directoryPath, filePath, type Settings } from '../.
 export const httpOptions = {
   http: address({
     description: 'Address for Durable Streams over HTTP; needs named logs, and off loopback TLS and --http-tokens.',
-    defaultValue: undefined,
   }),
-  httpTokens: filePath({
-    description: 'File of `token add`; every HTTP request then needs one of its tokens.',
-    defaultValue: undefined,
-  }),
+  httpTokens: filePath({ description: 'File of `token add`; every HTTP request then needs one of its tokens.' }),
   httpCertificate: directoryPath({
     description: "Directory with tls.key and tls.crt for the HTTP port; without it, off loopback, the worker's.",
-    defaultValue: undefined,
   }),
 };
 

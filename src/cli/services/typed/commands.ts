@@ -16,11 +16,10 @@ import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', test: (value) => value !== '' });
 
 const options = {
-  handler: anyText('name')({ description: 'Name of the command or query.', defaultValue: undefined }),
-  input: anyText('json')({ description: 'Its input as JSON, if it takes one.', defaultValue: undefined }),
+  handler: anyText('name')({ description: 'Name of the command or query.' }),
+  input: anyText('json')({ description: 'Its input as JSON, if it takes one.' }),
   idempotencyKey: anyText('key')({
     description: 'Of all commands with this key, one takes effect, and the others get its result.',
-    defaultValue: undefined,
   }),
   watch: toggle({ description: 'Print the answer of a query, and again whenever it has changed.' }),
   as: choice({
