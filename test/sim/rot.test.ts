@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { checkSeeds, timesReached } from './report.ts';
-import { type RunResult } from './run.ts';
+import type { RunResult } from './run.ts';
 
 const SEEDS = budget(20, 100);
 
