@@ -6,27 +6,27 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writ
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { after, before, describe, type TestContext, test } from 'node:test';
+import { before, describe, type TestContext, test } from 'node:test';
 import { Client, writeClusterFile } from '../../src/index.ts';
 import { swapMachine } from '../../src/ops/operator/control/swap.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
 import { figuresOf, type ServiceFactory } from '../../src/service.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies } from '../cli/document-programs.ts';
-import { firstLine, temporary } from '../cli/program.ts';
+import { firstLine } from '../cli/program.ts';
 import { startRig } from '../harness/cluster.ts';
 import { ROOT } from '../harness/root.ts';
-import { writeModules } from '../node/machine/modules.ts';
+import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 import { buy, LONG, release, SAVING, text } from '../node/worker/releases.ts';
 
 const NOTHING = new Uint8Array(0);
 
 test('code that requires a service which the worker lacks neither starts nor passes a trial', async (context) => {
   const rig = await startRig(context);
-  const needy = release(context, 2, `${SAVING.sound}, requiredServices: ['mail']`);
+  const needy = release(2, `${SAVING.sound}, requiredServices: ['mail']`);
   const refusal = { message: /requires the service mail, which this worker lacks/, outcome: 'not-executed' };
   await assert.rejects(rig.startWorker('w', { machine: { module: needy } }), { ...refusal, code: 'BAD_OPTION' });
-  const machine = { module: release(context, 1) };
+  const machine = { module: release(1) };
   await assert.rejects(rig.startWorker('w', { machine, services: { logs: () => ({}) } }), /the name is taken/);
 
   const beside = new URL('needy.mjs', machine.module).pathname;
@@ -42,7 +42,7 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
   const rig = await startRig(context);
   const report =
     "report() { if (owed === 3) throw new Error('no report'); return { cache: owed === 4 ? now : owed }; }";
-  const module = release(context, 1, `${SAVING.sound}, requiredServices: ['cache'], ${report}`);
+  const module = release(1, `${SAVING.sound}, requiredServices: ['cache'], ${report}`);
   const cache: ServiceFactory = ({ barrier, readApplied }) => {
     let cached: Uint8Array | undefined;
     return {
@@ -70,7 +70,7 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
 
 /** A scribe, and a user's folder with its cluster file and what `npm pack` makes. Dependencies and binary are the checkout's. */
 async function install(context: TestContext, tarball: string) {
-  const folder = writeModules(context, { 'package.json': '{ "type": "module" }' });
+  const folder = writeTree({ 'package.json': '{ "type": "module" }' });
   const installed = join(folder, 'node_modules', 'scriptorium');
   mkdirSync(installed, { recursive: true });
   execFileSync('tar', ['-xzf', tarball, '-C', installed, '--strip-components=1']);
@@ -90,13 +90,12 @@ async function install(context: TestContext, tarball: string) {
 }
 
 describe('the packed package', () => {
-  const packed = temporary();
+  const packed = temporaryDirectory();
   let tarball = '';
   before(() => {
-    execFileSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', packed.path], { cwd: ROOT });
-    tarball = join(packed.path, readdirSync(packed.path)[0]!);
+    execFileSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', packed], { cwd: ROOT });
+    tarball = join(packed, readdirSync(packed)[0]!);
   });
-  after(() => packed.remove());
 
   test("runs the example's service, which repeats a delivery that fails, also after a crash", async (context) => {
     const { folder, dist, rig, runWorker } = await install(context, tarball);
@@ -130,7 +129,7 @@ describe('the packed package', () => {
     const { folder, dist, rig, runWorker } = await install(context, tarball);
     for (const part of ['apps/logs', 'apps/typed', 'apps/redis', 'apps/resp', 'apps/kv', 'ops/archive'])
       rmSync(join(dist, 'src', part), { recursive: true });
-    const counter = release(context, 1);
+    const counter = release(1);
     writeFileSync(
       join(folder, 'own.js'),
       `import { startWorker } from 'scriptorium';
