@@ -23,8 +23,8 @@ import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
 const DISK_MIB = budget(192, 256);
-/** How many times the logs would fill a disk. Packs leave it before they take half of it. */
-const FILLINGS = budget(0.5, 4);
+/** How many times the logs would fill a disk. */
+const FILLINGS = budget(1, 4);
 const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
 /** Of each log. */
 const RECORDS = BATCH * Math.ceil((FILLINGS * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
@@ -130,10 +130,7 @@ async function fill(site: Site, archive: string): Promise<void> {
   const seconds = await write(cluster, 1, RECORDS);
   const { packBytes = 0, coldBytes = 0 } = logsFigures(await settled(cluster, TOTAL))?.storage ?? {};
   const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
-  assert.ok(
-    coldBytes > Math.max(0, FILLINGS - 1) * DISK_MIB * MIB,
-    `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`,
-  );
+  assert.ok(coldBytes > (FILLINGS - 1) * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
   console.log(`written at ${mib(TOTAL / seconds)}/s`);
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');

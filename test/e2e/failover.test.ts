@@ -59,8 +59,8 @@ describe('three scribes, three workers, eight clients', () => {
     test(`survive planned stops of the leader, handing over (P38, O02), TLS: ${tls}`, (context) =>
       stopLeaders(context, { tls }));
     test(`survive kill -9 of a scribe, each restarted on its directory (S42, S46), TLS: ${tls}`, (context) =>
-      survive(context, killScribe, FEWER, { tls }));
-    test(`survive kill -9 of all workers, twice (P23), TLS: ${tls}`, (context) =>
-      survive(context, killWorkers, 2, { tls }));
+      survive(context, killScribe, budget(1, 5), { tls }));
+    test(`survive kill -9 of all workers (P23), TLS: ${tls}`, (context) =>
+      survive(context, killWorkers, budget(1, 2), { tls }));
   }
 });

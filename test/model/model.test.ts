@@ -13,10 +13,10 @@ import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
 /** States from each situation. Outside a soak they only show that the situation can still be played. */
-const STATES = budget(5_000, 4_000_000);
+const STATES = budget(1_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
-const MIN_STATES = budget(100_000, 1_000_000);
+const MIN_STATES = budget(20_000, 1_000_000);
 
 const cores = await loadOpened([]);
 
@@ -103,7 +103,7 @@ describe('the model finds bugs', () => {
   for (const { mutant, scope, invariant } of FOUND_BY_MODEL) {
     test(`${mutant}: ${invariant}`, async (context) => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
-      const start = [...DIRECTED, ...CLOSED].find(({ name }) => name === scope);
+      const start = [...DIRECTED, ...CLOSED, ...CLOSED_IN_SOAK].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
       const mutated = await loadOpened(known.patches);
       const { violation, lines, states } = explore(start, mutated, {

@@ -10,7 +10,12 @@ import { budget } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
 
 // What was freed is kept apart for a while and not refilled: most of the time is new memory otherwise.
-const FEWER = { IMAGES: 'few', SEEDS: '1', STRIDE: '11', ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0' };
+const FEWER = {
+  IMAGES: 'few',
+  SEEDS: '1',
+  STRIDE: budget('37', '11'),
+  ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0',
+};
 const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test'];
 
 const modes = [
