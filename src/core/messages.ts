@@ -170,7 +170,7 @@ export interface Follow {
 }
 
 /** Informs a worker which worker is the leader now. `leader` is null if the sender does not know it. */
-export interface LeaderNotice {
+interface LeaderNotice {
   readonly kind: 'leaderNotice';
   readonly term: Term;
   readonly leader: WorkerIdentity | null;
@@ -185,7 +185,7 @@ export interface LeaderGone {
 }
 
 /** Learner to leader: ask which index the learner must have applied before it may serve a linearizable read (R20). */
-export interface IndexRequest {
+interface IndexRequest {
   readonly kind: 'indexRequest';
   readonly request: number;
 }

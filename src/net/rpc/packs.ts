@@ -21,8 +21,6 @@ import {
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 
-export { MAX_PACK_BYTES, PACK_BLOCK_BYTES };
-
 export interface PackStore {
   /**
    * Resolves when the pack, of 1 to MAX_PACK_BYTES bytes, is fsynced on a quorum. `bytes` must never change afterwards: a slow

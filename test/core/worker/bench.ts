@@ -182,5 +182,8 @@ export class Bench {
 }
 
 /** The messages of one kind among what was sent. */
-export const sent = <Kind extends Message['kind']>({ sends }: WorkerEffects, kind: Kind) =>
+export const sent = <Kind extends Message['kind']>(
+  { sends }: WorkerEffects,
+  kind: Kind,
+): Extract<Message, { kind: Kind }>[] =>
   sends.flatMap(({ message }) => (message.kind === kind ? [message as Extract<Message, { kind: Kind }>] : []));

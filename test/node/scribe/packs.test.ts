@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
-import { openPackStore, PACK_BLOCK_BYTES } from '../../../src/net/rpc/packs.ts';
+import { openPackStore } from '../../../src/net/rpc/packs.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
@@ -18,6 +18,7 @@ import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offl
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import { packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { PACK_BLOCK_BYTES } from '../../../src/wire/packs/pack.ts';
 import { createRig } from '../../harness/cluster.ts';
 
 /** All clusters share one event loop, whose delays must not cost a leader its place. */
