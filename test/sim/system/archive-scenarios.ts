@@ -7,6 +7,7 @@ import { CrashLocation } from '../../../src/node/machine/crash-location.ts';
 import { Runner } from '../../../src/node/machine/runner.ts';
 import { machineBatch } from '../../../src/node/machine/tasks.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
+import { markKey } from '../../../src/ops/archive/format/names.ts';
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { coverAfter, holesOf, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
@@ -74,6 +75,16 @@ async function demandLevel(scene: Scene): Promise<void> {
   demand(isLevel, 'archive-stalls', () => JSON.stringify(archiveFigures(leaderOf(cluster))));
 }
 
+/** Each worker that follows puts one mark into the folder, some seconds after its start. */
+async function demandMarks(scene: Scene): Promise<void> {
+  const areThere = await scene.world.until(10_000, async () => {
+    for (const status of scene.cluster.workers.flatMap(({ node }) => node?.status() ?? []))
+      if (status.role !== 'leader' && !(await archiveOf(scene).has(markKey(status.incarnation)))) return false;
+    return true;
+  });
+  demand(areThere, 'archive-stalls', () => 'a worker that follows has left no mark');
+}
+
 /** The batches after an entry, each with the packs that its segment names. */
 async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[Batch, readonly number[]], void> {
   let last = index;
@@ -136,6 +147,7 @@ export async function archive(world: World): Promise<void> {
   await demandCommands(scene, witness, 0);
   await dropLog({ ...scene, witness });
   await demandLevel(scene);
+  await demandMarks(scene);
   const { puts } = world.bucket;
   await world.sleep(10_000);
   demand(world.bucket.puts === puts, 'idle-uploads', () => `${world.bucket.puts - puts} puts`);
