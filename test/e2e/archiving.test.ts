@@ -55,12 +55,13 @@ test('the log decides where the archive is, and nothing is uploaded without its 
   });
 });
 
-test('the log and the snapshots of a Redis engine are archived', NEEDS_REDIS, async () => {
+test('a Redis engine is archived, by workers that started without an archive', NEEDS_REDIS, async () => {
   const path = temporaryDirectory();
-  await withCluster(withEngine({ scribes: 1, workerFlags: ['--archive', path] }), async (cluster) => {
+  await withCluster(withEngine({ scribes: 1 }), async (cluster) => {
     const { leader } = await roles(cluster);
     const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');
     await write();
+    await succeed('archive', 'set', path, '--cluster', cluster.clusterFile);
     await succeed('snapshot', 'take', '--cluster', cluster.clusterFile);
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;

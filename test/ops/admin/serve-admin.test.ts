@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { serveAdmin } from '../../../src/index.ts';
-import { createRig } from '../../harness/cluster.ts';
+import { counter, type Service } from '../../../src/service.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { createRig, startRig } from '../../harness/cluster.ts';
 import { parseExposition } from './exposition-parser.ts';
 
 const host = '127.0.0.1';
@@ -18,4 +20,33 @@ test('an embedded worker has metrics and probes, and shows them to strangers onl
   const samples = parseExposition(await (await get('/metrics')).text()).flatMap((family) => family.samples);
   assert.ok(samples.some(({ name }) => name.startsWith('scriptorium_worker_')));
   await assert.rejects(serveAdmin(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
+});
+
+const mail = (): Service => ({
+  status: () => ({
+    figures: { sent: 3 },
+    findings: [{ code: 'late-mail', severity: 'warning', what: 'mail is late', costs: 'users wait', remedy: 'hurry' }],
+    tiles: [{ label: 'Mail', value: '3', note: 'sent', health: 'good' }],
+  }),
+  metrics: () => [counter('mail_sent_total', 'Mails that were sent.', 3)],
+});
+
+test("a user's service shows in the metrics, the dashboard and commands that lack its code", async (context) => {
+  const rig = await startRig(context);
+  const worker = await rig.startWorker('w', { machine, services: { mail } });
+  await worker.propose(Buffer.from('a'), { deadlineMillis: 60_000 });
+  const admin = await serveAdmin(worker, { host, port: 0 });
+  context.after(() => admin.close());
+  const get = async (path: string): Promise<string> => await (await fetch(`http://${admin.address}${path}`)).text();
+  const run = async (command: string) => (await scriptorium(command, '--scribes', rig.contacts.scribes.join())).stdout;
+
+  const metrics = await get('/metrics');
+  assert.match(metrics, /^mail_sent_total 3$/m);
+  assert.match(metrics, /^scriptorium_findings\{code="late-mail",severity="warning"\} 1$/m);
+  assert.equal(JSON.parse(await get('/cluster')).figures.at(-1).label, 'Mail');
+  assert.match(await run('status'), /^mail: sent 3$/m);
+  assert.match(
+    await run('check'),
+    /^warning: late-mail: worker w: mail is late\. Cost: users wait\. Remedy: hurry\.$/m,
+  );
 });
