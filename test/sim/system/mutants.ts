@@ -164,7 +164,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe drops log that is not archived',
     scenario: 'archive',
     caughtBy: 'hole-in-archive',
-    seed: 1,
+    seed: 2,
     patches: [{ file: 'node/scribe/retention/plan.js', find: 'if (index > awaited)', replace: 'if (false)' }],
   },
   {
