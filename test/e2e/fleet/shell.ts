@@ -19,7 +19,15 @@ export const sh = (script: string): string =>
 export async function isolate(program: string): Promise<void> {
   if (process.env[MARK] !== undefined) return;
   if (process.getuid?.() !== 0) throw new Error('namespaces and loop devices take root');
-  const command = ['unshare', '--net', '--mount', process.execPath, program, ...process.argv.slice(2)];
+  const command = [
+    'unshare',
+    '--net',
+    '--mount',
+    process.execPath,
+    ...process.execArgv,
+    program,
+    ...process.argv.slice(2),
+  ];
   const child = spawn('setpriv', ['--pdeathsig', 'TERM', ...command], {
     stdio: 'inherit',
     env: { ...process.env, [MARK]: '1' },
