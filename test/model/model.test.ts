@@ -16,7 +16,9 @@ import { explore } from './scope.ts';
 const STATES = budget(1_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
-const MIN_STATES = budget(20_000, 1_000_000);
+/** A new field of a core that snapshot.ts does not know, such as a cache, multiplies the states. */
+const MAX_CLOSED_STATES = budget(500_000, Number.POSITIVE_INFINITY);
+const MIN_STATES = budget(100_000, 1_000_000);
 
 const cores = await loadOpened([]);
 
@@ -26,7 +28,7 @@ describe('model', () => {
   for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
     test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {
       const found = explore(scope, cores, {
-        states: Number.POSITIVE_INFINITY,
+        states: MAX_CLOSED_STATES,
         depth: Number.POSITIVE_INFINITY,
       });
       assert.equal(found.violation, null, [found.violation?.message, ...found.lines].join('\n'));
