@@ -45,7 +45,7 @@ export const oneOf = (...choices: readonly unknown[]): Rule =>
   rule(`one of ${choices.join(', ')}`, (value) => choices.includes(value));
 
 /** Recognizes an object by its methods, because `instanceof` fails for one from another realm, as in some test runners. */
-export const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
+const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
   rule(expected, (value) => {
     for (const method of methods) if (typeof (value as Record<string, unknown>)?.[method] !== 'function') return false;
     return true;
