@@ -137,19 +137,21 @@ async function poison(world: World): Promise<void> {
   const { cluster, witness, random } = stage;
   const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
   const client = await cluster.connect('poisoner');
-  const isCured = async (): Promise<boolean> => {
+  const isCured = async (writes: number): Promise<boolean> => {
     const reasons = cluster.workers.map(({ node }) => node?.whyNotReady());
     const index = /skip --index (\d+)/.exec(`${reasons}`)?.[1];
     if (index !== undefined)
       await skipEntry(cluster.contacts, Number(index)).catch((error: unknown) => world.note(`not skipped: ${error}`));
-    return reasons.every((reason) => reason === null);
+    // A worker that has just started is ready until it comes to the entry, so only writes prove the cure.
+    return witness.told.length >= writes && reasons.every((reason) => reason === null);
   };
   for (let round = 0; round < 2; round++) {
     const answer = await client.propose(POISON, { deadlineMillis: 2000 }).catch(() => null);
     demand(answer === null, 'poison-answered', () => `at ${answer?.index}`);
     if (random.chance(0.5)) await disturb(stage);
-    demand(await world.until(60_000, isCured), 'stopped-after-skip', () => `${world.trace.at(-1)}`);
-    await witness.demandWrites(10, 'stopped-after-skip', 30_000);
+    const writes = witness.told.length + 10;
+    const isOver = await world.until(60_000, () => isCured(writes));
+    demand(isOver, 'stopped-after-skip', () => `${world.trace.at(-1)}`);
     if (random.chance(0.5)) await snapshot(stage);
   }
   await witness.judge();
