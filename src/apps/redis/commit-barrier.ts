@@ -49,7 +49,7 @@ export interface Mark {
 
 interface Marked {
   readonly offset: number;
-  /** Gives an entry to be logged at the offset. Called when the repair has seen the effects up to there. */
+  /** Gives an entry to be logged at the offset. Called when `repair` has seen the effects up to there. */
   readonly entry?: () => Uint8Array | null;
 }
 

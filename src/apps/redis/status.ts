@@ -19,7 +19,10 @@ export interface RedisStatus {
 export interface Contents {
   /** A count of writes, which tells only whether there were any. */
   readonly changes: number;
-  /** Null unless the server was found to differ from the leader's: in what, and up to which log entry. It then neither serves nor is copied. */
+  /**
+   * Null unless the server was found to differ from the leader's: in what, and up to which log entry.
+   * It then neither serves nor is copied.
+   */
   readonly difference: { readonly index: number; readonly what: string } | null;
 }
 
