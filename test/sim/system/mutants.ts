@@ -54,7 +54,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a worker that has stopped takes over from another one that has stopped',
     scenario: 'missingCode',
     caughtBy: 'served-by-nobody',
-    seed: 2,
+    seed: 3,
     patches: [{ file: 'node/worker/driver.js', find: 'if (isOffer && !this.isServing)', replace: 'if (false)' }],
   },
   {
