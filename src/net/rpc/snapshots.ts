@@ -75,7 +75,7 @@ const whole = (number: number): number => Math.min(Math.floor(number), Number.MA
 /** Has the scribes drop a snapshot that is not proven. Never rejects: a scribe that misses this drops it later. */
 export async function discardSnapshot(access: Access, scribes: readonly string[], snapshot: Snapshot): Promise<void> {
   const call = { kind: 'discardObject', id: idOfSnapshot(snapshot) } as const;
-  await withPeers(access, scribes, undefined, (links) => askQuorum(links, 0, (link) => link.call(call)));
+  await withPeers(access, scribes, undefined, (links) => askQuorum(links, 1, (link) => link.call(call)));
 }
 
 export interface ListedSnapshot {

@@ -31,8 +31,8 @@ async function startScribes(context: TestContext) {
   const addresses = rig.contacts.scribes;
   const access = { clusterId: cluster.clusterId };
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: cluster.scribes } };
-  const store = (index: number, on = addresses) =>
-    storeSnapshot(access, on, 2, { ...SNAPSHOT, id: { index, term: 7 }, configuration }, BLOCKS);
+  const store = (index: number, on = addresses, quorum = 2) =>
+    storeSnapshot(access, on, quorum, { ...SNAPSHOT, id: { index, term: 7 }, configuration }, BLOCKS);
   const storeProven = async (index: number, on = addresses) => {
     const snapshot = await store(index, on);
     await markProven(access, on, 2, snapshot, AT_ONCE);
@@ -58,11 +58,12 @@ async function startScribes(context: TestContext) {
 describe('objects on scribes', { concurrency: true }, () => {
   test('a snapshot can be read back, but is not listed and drops nothing before it is proven', async (context) => {
     const { access, addresses, nodes, store, whole } = await startScribes(context);
-    const discarded = await store(40);
+    const discarded = await store(40, addresses, 3);
     assert.deepEqual(await collect(readSnapshot(access, addresses, discarded)), BLOCKS);
     assert.deepEqual(await listSnapshots(access, addresses), []);
     for (const node of nodes) assert.deepEqual([node.status().snapshot, node.status().logStart.index], [null, 0]);
-    await discardSnapshot(access, addresses, discarded);
+    // One by one, since only the first scribe to answer is sure to be waited for.
+    for (const address of addresses) await discardSnapshot(access, [address], discarded);
     await until('the snapshot to go', () => nodes.every((node) => node.status().objects.held === 0) || undefined);
     await assert.rejects(collect(readSnapshot(access, addresses, discarded)), { code: 'RANGE_GONE' });
     await assert.rejects(markProven(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
