@@ -126,21 +126,6 @@ describe('objects on scribes', { concurrency: true }, () => {
     await whole(50);
   });
 
-  test('a new scribe has the bundles by the time the only other one may go', async (context) => {
-    const rig = await startRig(context);
-    const { clusterId, scribes } = rig.contacts;
-    await formatNonVoter(rig.file, 's1', rig.pathOf('s1'), FORMAT);
-    const fresh = await rig.startScribe(1);
-    // Large enough to take longer than the change of members.
-    const code = Array.from({ length: 16 }, () => Buffer.alloc(SNAPSHOT_BLOCK_BYTES));
-    await writeObject({ clusterId }, scribes, 1, 'bundle', code, Buffer.alloc(16));
-    const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
-    await using client = await Client.connect({ workers: [worker.address] });
-    const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
-    await client.changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
-    assert.equal(fresh.status().objects.held, 1);
-  });
-
   test('an upload ends with its link, and takes its blocks only in order', async (context) => {
     const { access, addresses } = await startScribes(context);
     const first = { kind: 'writeBlock', block: 0, bytes: BLOCKS[0]! } as const;
@@ -152,4 +137,20 @@ describe('objects on scribes', { concurrency: true }, () => {
       link.close();
     }
   });
+});
+
+// It runs alone: the tests above share one thread, and can hold it for longer than a leader may be silent.
+test('a new scribe has the bundles by the time the only other one may go', async (context) => {
+  const rig = await startRig(context);
+  const { clusterId, scribes } = rig.contacts;
+  await formatNonVoter(rig.file, 's1', rig.pathOf('s1'), FORMAT);
+  const fresh = await rig.startScribe(1);
+  // Large enough to take longer than the change of members.
+  const code = Array.from({ length: 16 }, () => Buffer.alloc(SNAPSHOT_BLOCK_BYTES));
+  await writeObject({ clusterId }, scribes, 1, 'bundle', code, Buffer.alloc(16));
+  const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
+  await using client = await Client.connect({ workers: [worker.address] });
+  const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
+  await client.changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
+  assert.equal(fresh.status().objects.held, 1);
 });
