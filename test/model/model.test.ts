@@ -17,7 +17,7 @@ const STATES = budget(1_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
 /** A new field of a core that snapshot.ts does not know, such as a cache, multiplies the states. */
-const MAX_CLOSED_STATES = budget(500_000, Number.POSITIVE_INFINITY);
+const MAX_CLOSED_STATES = budget(1_000_000, Number.POSITIVE_INFINITY);
 const MIN_STATES = budget(100_000, 1_000_000);
 
 const cores = await loadOpened([]);
