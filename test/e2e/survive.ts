@@ -9,7 +9,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess, type StoreAccess } from '../../src/tools/stress/store-access.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { Pace } from '../harness/tier.ts';
+import { Throttle } from '../harness/tier.ts';
 import { RedisAccess } from './redis-access.ts';
 
 const SEED = 20_261_124;
@@ -26,25 +26,25 @@ export const killLeader: Fault = async (cluster) => {
 };
 
 export class PacedLoad extends Load {
-  readonly #pace: Pace;
+  readonly #throttle: Throttle;
 
   constructor(accesses: readonly StoreAccess[], random: Random, options: { readonly prefix?: string } = {}) {
-    const pace = new Pace();
+    const throttle = new Throttle();
     const paced = (access: StoreAccess): StoreAccess => ({
-      ready: () => pace.next().then(() => access.ready()),
+      ready: () => throttle.next().then(() => access.ready()),
       call: (...call) => access.call(...call),
       close: () => access.close(),
     });
     super(accesses.map(paced), random, options);
-    this.#pace = pace;
+    this.#throttle = throttle;
   }
 
   override moreWrites(count: number): Promise<void> {
-    return this.#pace.fullDuring(super.moreWrites(count));
+    return this.#throttle.fullDuring(super.moreWrites(count));
   }
 
   override closePhase(): ReturnType<Load['closePhase']> {
-    return this.#pace.fullDuring(super.closePhase());
+    return this.#throttle.fullDuring(super.closePhase());
   }
 }
 

@@ -16,7 +16,7 @@ import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { Pace } from '../harness/tier.ts';
+import { Throttle } from '../harness/tier.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
 const CALLERS = 16;
@@ -40,14 +40,14 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     const answers: string[] = [];
     let stopped = false;
     let longestMillis = 0;
-    const pace = new Pace();
+    const throttle = new Throttle();
     const callers = Array.from({ length: CALLERS }, async () => {
       while (!stopped) {
         const start = performance.now();
         const { result } = await client.propose(Buffer.from('count'), { deadlineMillis });
         longestMillis = Math.max(longestMillis, performance.now() - start);
         answers.push(Buffer.from(result).toString());
-        await pace.next();
+        await throttle.next();
       }
     });
     const all = Promise.all(callers);
@@ -61,7 +61,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     ] as const)
       await assertRefused(swapTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
     longestMillis = 0;
-    const swapped = await pace.fullDuring(scriptorium(...swapTo('tally-2.js')));
+    const swapped = await throttle.fullDuring(scriptorium(...swapTo('tally-2.js')));
     assert.equal(swapped.code, 0, swapped.stdout + swapped.stderr);
     const before = answers.length;
     await until('answers of the new code', () => (answers.length > before + CALLERS ? true : undefined));

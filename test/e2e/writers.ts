@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import type { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { Pace } from '../harness/tier.ts';
+import { Throttle } from '../harness/tier.ts';
 
 const WRITERS = 16;
 const deadlineMillis = 30_000;
@@ -15,7 +15,7 @@ export class Writers {
   answers = 0;
   client: Client;
   #stopped = false;
-  readonly #pace = new Pace();
+  readonly #throttle = new Throttle();
   readonly #all: Promise<unknown>;
 
   constructor(client: Client) {
@@ -27,7 +27,7 @@ export class Writers {
   async more(): Promise<void> {
     const target = this.answers + 10 * WRITERS;
     const reached = until('more answers', () => this.answers >= target || undefined);
-    await this.#pace.fullDuring(Promise.race([this.#all, reached]));
+    await this.#throttle.fullDuring(Promise.race([this.#all, reached]));
   }
 
   /** Rejects with the error of a call that has failed. */
@@ -43,7 +43,7 @@ export class Writers {
     while (!this.#stopped) {
       await this.client.propose(INCREMENT, { deadlineMillis });
       this.answers += 1;
-      await this.#pace.next();
+      await this.#throttle.next();
     }
   }
 }

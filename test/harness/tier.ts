@@ -14,7 +14,7 @@ const SLOW_PAUSE_MILLIS = 200;
  * The speed of a load. It is full while the test waits for answers and a moment longer, so that the next fault meets many calls.
  * Then it drops, except in a soak: a load at full speed takes the processors from the programs that the test starts.
  */
-export class Pace {
+export class Throttle {
   #fullUntil = 0;
 
   async fullDuring<T>(awaited: Promise<T>): Promise<T> {

@@ -14,7 +14,7 @@ const ORDER = Buffer.from('order');
 
 const [tls, ...workers] = process.argv.slice(2);
 const client = await Client.connect({ workers, tls });
-const orders = new NamedLogs(client, { deadlineMillis }).log('orders');
+const instructions = new NamedLogs(client, { deadlineMillis }).log('instructions');
 let answers = 0;
 let stopped = false;
 process.once('SIGTERM', () => {
@@ -23,7 +23,7 @@ process.once('SIGTERM', () => {
 
 async function write(): Promise<void> {
   while (!stopped) {
-    await orders.append(ORDER);
+    await instructions.append(ORDER);
     answers += 1;
     await pause(PAUSE_MILLIS);
   }
@@ -33,7 +33,7 @@ const report = setInterval(() => console.log(answers), REPORT_MILLIS);
 process.send?.('ready');
 await Promise.all(Array.from({ length: WRITERS }, write));
 clearInterval(report);
-const index = await orders.append(ORDER);
+const index = await instructions.append(ORDER);
 assert.equal(index, answers + 1, 'each call took effect once');
 await client.close();
 process.disconnect?.();
