@@ -14,7 +14,7 @@ const ORDER = Buffer.from('order');
 
 const [tls, ...workers] = process.argv.slice(2);
 const client = await Client.connect({ workers, tls });
-const instructions = new NamedLogs(client, { deadlineMillis }).log('instructions');
+const orderLog = new NamedLogs(client, { deadlineMillis }).log('orders');
 let answers = 0;
 let stopped = false;
 process.once('SIGTERM', () => {
@@ -23,7 +23,7 @@ process.once('SIGTERM', () => {
 
 async function write(): Promise<void> {
   while (!stopped) {
-    await instructions.append(ORDER);
+    await orderLog.append(ORDER);
     answers += 1;
     await pause(PAUSE_MILLIS);
   }
@@ -33,7 +33,7 @@ const report = setInterval(() => console.log(answers), REPORT_MILLIS);
 process.send?.('ready');
 await Promise.all(Array.from({ length: WRITERS }, write));
 clearInterval(report);
-const index = await instructions.append(ORDER);
+const index = await orderLog.append(ORDER);
 assert.equal(index, answers + 1, 'each call took effect once');
 await client.close();
 process.disconnect?.();
