@@ -312,8 +312,8 @@ export function findPacks(
 }
 
 /**
- * Resolves when the scribes that stay have the live packs of the one that leaves: a quorum of them, or all that answer. Rejects
- * with CHANGE_REFUSED if they still lack some after a few seconds. A scribe that does not answer has nothing to pass on.
+ * Resolves when the live packs are on a quorum of the scribes that stay, or on all that answer. Rejects with CHANGE_REFUSED if
+ * they still lack some after a few seconds. The scribe that leaves is waited for until its link fails: it may have the only copy.
  */
 export function awaitPassedOn(
   access: Access,
@@ -321,25 +321,26 @@ export function awaitPassedOn(
   staying: { readonly scribes: readonly string[]; readonly quorum: number },
 ): Promise<void> {
   return withPeers(access, [leaving, ...staying.scribes], undefined, async ([leaver, ...others]) => {
-    const { answers: first } = await listPacks([leaver!, ...others], others.length);
-    const own = first.find(({ holder }) => holder === leaver);
-    if (own === undefined || own.packs.length === 0) return;
-    for (const end = systemClock.now() + CATCH_UP_MILLIS; ; await pause(POLL_MILLIS)) {
-      const { answers } = await listPacks(others, staying.quorum);
-      const catalog = newestCatalog([own, ...answers]);
-      const whole = answers.map((list) => ({ ...list, packs: list.packs.filter(({ isDamaged }) => !isDamaged) }));
-      const copies = new Map(findPacks(whole, catalog).found.map(({ id, sources }) => [id, sources.length]));
+    const wholeOn = async (holders: readonly Peer[], enough: number): Promise<readonly PackList[]> => {
+      const { answers } = await listPacks(holders, enough);
+      return answers.map((list) => ({ ...list, packs: list.packs.filter(({ isDamaged }) => !isDamaged) }));
+    };
+    const own = await wholeOn([leaver!], 1);
+    let answers = await wholeOn(others, staying.quorum);
+    // Nobody knows which packs lose a copy with a scribe that is silent, so all must have enough.
+    const atRisk = own.length > 0 ? own : answers;
+    for (const end = systemClock.now() + CATCH_UP_MILLIS; ; answers = await wholeOn(others, staying.quorum)) {
+      const catalog = newestCatalog([...own, ...answers]);
+      const copies = new Map(findPacks(answers, catalog).found.map(({ id, sources }) => [id, sources.length]));
       const needed = Math.max(1, Math.min(staying.quorum, answers.length));
-      const isDead = deadBy(catalog);
-      const short = own.packs.filter(
-        ({ id, isDamaged }) => !isDamaged && !isDead(id) && (copies.get(id) ?? 0) < needed,
-      );
+      const short = findPacks(atRisk, catalog).found.filter(({ id }) => (copies.get(id) ?? 0) < needed);
       if (short.length === 0) return;
       if (systemClock.now() >= end)
         throw new ScriptoriumError(
           'CHANGE_REFUSED',
-          `too few of the scribes that stay have ${short.length} packs of ${leaving}; try again when \`status\` shows none missing`,
+          `without ${leaving}, too few scribes would have ${short.length} packs; try again when \`status\` shows none missing`,
         );
+      await pause(POLL_MILLIS);
     }
   });
 }

@@ -11,6 +11,7 @@ import { addressOf } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
+import { storageOf } from '../../net/rpc/objects.ts';
 import { openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import type { OpenedSecurity, SharingSecurity } from '../../net/security.ts';
@@ -375,6 +376,7 @@ export class ScribeNode {
         access: { clusterId, security: opened.security },
         log,
         peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
+        enough: () => Math.max(1, others().length - storageOf(core.peers.configuration).quorum + 1),
       };
       objectRepair = new ObjectRepair({
         ...mending,

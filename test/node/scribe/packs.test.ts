@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
-import { openPackStore } from '../../../src/net/rpc/packs.ts';
+import type { Quorums } from '../../../src/index.ts';
+import { awaitPassedOn, openPackStore } from '../../../src/net/rpc/packs.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
@@ -17,6 +18,7 @@ import { verifyPacks } from '../../../src/ops/operator/offline/offline-packs.ts'
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import { packFileName } from '../../../src/storage/packs/pack-files.ts';
+import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { PACK_BLOCK_BYTES } from '../../../src/wire/packs/pack.ts';
 import { createRig } from '../../harness/cluster.ts';
@@ -31,8 +33,8 @@ const MACHINE = `export default () => ({
   apply: () => new Uint8Array(0), read: () => new Uint8Array(0), snapshot: () => [new Uint8Array(1)], restore: (pieces) => void [...pieces],
 });`;
 
-async function startScribes(context: TestContext, count = 3) {
-  const rig = await createRig(context, { scribes: count });
+async function startScribes(context: TestContext, count = 3, quorums?: Quorums) {
+  const rig = await createRig(context, { scribes: count, ...(quorums && { quorums }) });
   const { file: cluster, scribes: nodes } = rig;
   const pathOf = (name: string) => rig.pathOf(name);
   const all = [...cluster.scribes.keys()];
@@ -65,7 +67,16 @@ async function startScribes(context: TestContext, count = 3) {
       const pairs = Object.entries(expected);
       return shown.every((packs) => pairs.every(([key, value]) => Reflect.get(packs, key) === value)) || undefined;
     });
-  return { cluster, contacts, nodes, all, rig, pathOf, fileOf, start, startWorker, on, flip, shows };
+  /** Puts a scribe behind a link that takes longer than anybody waits for a scribe that is not needed. */
+  const slowDown = async (number: number): Promise<void> => {
+    const { address } = nodes[number]!;
+    await nodes[number]!.stop();
+    const port = await rig.portOf(`behind-${number}`);
+    const relay = await Relay.start(address, `127.0.0.1:${port}`, { delayMillis: 150 });
+    context.after(() => relay.close());
+    await rig.startScribe(number, { ...TIMING, port, advertise: address });
+  };
+  return { cluster, contacts, nodes, all, rig, pathOf, fileOf, start, startWorker, on, flip, shows, slowDown };
 }
 
 const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
@@ -177,11 +188,36 @@ describe('packs on scribes', { concurrency: true }, () => {
     await assert.rejects(on([1]).read(4, PACK_BLOCK_BYTES, 1), { code: 'CORRUPT' });
   });
 
-  test('a scribe is not removed while it has the only copy', async (context) => {
-    const { on, startWorker, pathOf, nodes } = await startScribes(context, 2);
-    const client = await startWorker();
+  test('a new scribe waits for the list of a slow one, if that alone is a quorum', async (context) => {
+    const { cluster, on, start, startWorker, pathOf, slowDown } = await startScribes(context, 2, {
+      commit: 1,
+      vote: 2,
+    });
     writeFileSync(pathOf('s0/packs'), ''); // no folder can be made there
     await on([1]).write(1, [SMALL]);
+    await slowDown(1);
+    await formatNonVoter(cluster, 's2', pathOf('s2'), FORMAT);
+    const fresh = await start(2);
+    const member = { scribeId: 's2', storageUuid: fresh.status().storageUuid, address: fresh.address };
+    await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's1', member }, { deadlineMillis: 60_000 });
+    assert.equal(fresh.status().packs.held, 1);
+  });
+
+  test('a dead scribe is not removed while a pack is short on the others', async (context) => {
+    const { contacts, on, pathOf, nodes } = await startScribes(context);
+    writeFileSync(pathOf('s0/packs'), '');
+    await on([1, 2]).write(1, [SMALL]);
+    await nodes[2]!.stop();
+    const staying = { scribes: contacts.scribes.slice(0, 2), quorum: 2 };
+    await assert.rejects(awaitPassedOn(contacts, contacts.scribes[2]!, staying), { code: 'CHANGE_REFUSED' });
+  });
+
+  test('a scribe is not removed while it has the only copy, however late it says so', async (context) => {
+    const { on, startWorker, pathOf, nodes, slowDown } = await startScribes(context, 2);
+    writeFileSync(pathOf('s0/packs'), '');
+    await on([1]).write(1, [SMALL]);
+    await slowDown(1);
+    const client = await startWorker();
     const remove = () => client.changeMembers({ kind: 'remove', scribeId: 's1' }, { deadlineMillis: 60_000 });
     await assert.rejects(remove(), { code: 'CHANGE_REFUSED', message: /1 packs/ });
     rmSync(pathOf('s0/packs'));

@@ -35,6 +35,8 @@ export interface ObjectRepairOptions {
   readonly log: Logger;
   /** Addresses of the other scribes; null while this disk may store nothing. */
   peers(): readonly string[] | null;
+  /** So many of them, with this scribe if it votes, include one of each quorum. */
+  enough(): number;
   /** Index after which the log starts. */
   logStart(): number;
   /** Index of the last entry in the log. */
@@ -117,7 +119,7 @@ export class ObjectRepair {
 
   /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
   async #mend(): Promise<readonly unknown[]> {
-    const { access, uploads, peers } = this.#options;
+    const { access, uploads, peers, enough } = this.#options;
     const { store } = uploads;
     const addresses = peers();
     if (addresses === null) return [];
@@ -125,7 +127,7 @@ export class ObjectRepair {
       const errors: unknown[] = [];
       const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
       // A peer that does not answer is no error here: its own status tells that.
-      const { answers } = await listObjects(links, 1);
+      const { answers } = await listObjects(links, this.#hasBundles ? 1 : enough());
       const listed = answers.flatMap(({ objects }) => objects);
       for (const { id, proven } of listed)
         if (proven !== null && store.find(id) !== undefined && uploads.takes(proven.snapshot))

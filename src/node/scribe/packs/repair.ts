@@ -36,6 +36,8 @@ export interface PackRepairOptions {
   readonly log: Logger;
   /** Addresses of the other scribes; null while this disk may store nothing. */
   peers(): readonly string[] | null;
+  /** So many of them, with this scribe if it votes, include one of each quorum. */
+  enough(): number;
   /** A scribe that is to become a voter is not throttled, or it might never catch up with the writers. */
   isJoining(): boolean;
 }
@@ -118,13 +120,12 @@ export class PackRepair {
 
   /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
   async #mend(): Promise<readonly Error[]> {
-    const { access, keeper, peers } = this.#options;
+    const { access, keeper, peers, enough } = this.#options;
     const { files } = keeper;
     const addresses = peers();
     if (addresses === null) return [];
     return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
-      const enough = Math.ceil(links.length / 2);
-      const { answers } = await listPacks(links, enough);
+      const { answers } = await listPacks(links, enough());
       keeper.hear(newestCatalog(answers));
       const { found, lost } = findPacks(answers, keeper.catalog);
       const isAbsent = (id: number): boolean => files.find(id) === undefined && !keeper.isArriving(id);
@@ -147,7 +148,8 @@ export class PackRepair {
       }
       // A pack that its holders no longer have was deleted meanwhile.
       const failures = errors.filter((error) => !hasCode(error, 'RANGE_GONE'));
-      this.#hasCaughtUp = answers.length >= enough && absent <= 1 && failures.every((it) => hasCode(it, 'CORRUPT'));
+      this.#hasCaughtUp =
+        2 * answers.length >= links.length && absent <= 1 && failures.every((it) => hasCode(it, 'CORRUPT'));
       return failures;
     });
   }
