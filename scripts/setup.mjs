@@ -66,6 +66,9 @@ function nativeFingerprint(sources) {
   return hash.update(readFileSync(join(ROOT, 'node_modules', 'node-addon-api', 'package.json'))).digest('hex');
 }
 
+/** The files that `binding.gyp` compiles. `build/` may also hold objects of sources that were renamed or deleted. */
+const compiledSources = () => readFileSync(join(ROOT, 'binding.gyp'), 'utf8').match(/(?<=')native\/\S+\.cc(?=')/g);
+
 const isInstalled = (tool) => canRun(tool, ['--version']);
 
 function requireCompiler() {
@@ -98,7 +101,7 @@ async function buildNative() {
   mkdirSync(dirname(UNFINISHED), { recursive: true });
   writeFileSync(UNFINISHED, '');
   const args = [gyp, 'configure', 'build', `--jobs=${availableParallelism()}`, ...headers];
-  const files = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').split(".cc'").length - 1;
+  const files = compiledSources().length;
   await runLong('building the native journal', process.execPath, args, (printed) => {
     return `${printed.split('CXX(target)').length - 1} of ${files} files, `;
   });
@@ -119,10 +122,8 @@ async function buildSimulatedEngine() {
     return;
   const config = readFileSync(join(ROOT, 'build', 'config.gypi'), 'utf8').replace(/^#.*$/gm, '');
   const { nodedir } = JSON.parse(config).variables;
-  const objects = join(ROOT, 'build', 'Release', 'obj.target', 'scriptorium', 'native');
-  const shared = readdirSync(objects, { recursive: true }).filter(
-    (name) => /\.o$/.test(name) && !/^addon\/addon(_journal|_loop)?\.o$/.test(name),
-  );
+  const objects = join(ROOT, 'build', 'Release', 'obj.target', 'scriptorium');
+  const shared = compiledSources().filter((name) => !/\/addon(_journal|_loop)?\.cc$/.test(name));
   const disk = ['file_fault.cc', 'file_fault_io.cc'].map((name) => join(ROOT, 'native', 'testing', name));
   const compiler = [process.env.CXX, 'g++', 'clang++'].find((name) => name !== undefined && isInstalled(name));
   mkdirSync(dirname(SIM_ENGINE), { recursive: true });
@@ -143,7 +144,7 @@ async function buildSimulatedEngine() {
     ),
     ...own.filter((path) => path.endsWith('.cc')),
     ...disk,
-    ...shared.map((name) => join(objects, name)),
+    ...shared.map((name) => join(objects, name.replace(/\.cc$/, '.o'))),
     ...['-o', SIM_ENGINE],
   ]);
   writeFileSync(SIM_ENGINE_STAMP, fingerprint);
