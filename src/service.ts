@@ -7,7 +7,7 @@
 // The contracts
 
 export { type Logger, silentLogger } from './base/log.ts';
-export type { Batch, BatchKind, Index, SnapshotBase, Swap, Term } from './core/types.ts';
+export type { ArchiveSetting, Batch, BatchKind, Index, SnapshotBase, Swap, Term } from './core/types.ts';
 export type { PackStore } from './net/rpc/packs.ts';
 export type { WorkerStatus } from './net/status/status.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';

@@ -26,7 +26,10 @@ export type Health = 'good' | Severity;
 
 /** Something that can be wrong with a service. `check`, `status` and the dashboard show it while it is the case. */
 export interface ServiceFinding {
-  /** A fixed name, such as `late-mail`. It is a label of the metric `scriptorium_findings`. */
+  /**
+   * A fixed name, such as `late-mail`. It is a label of the metric `scriptorium_findings`. While a worker reports
+   * `different-states`, the leader does not ask it for snapshots.
+   */
   readonly code: string;
   readonly severity: Severity;
   /** What is wrong, and how much. Null if it is not the case now: the metric then counts 0 for this code. */

@@ -5,7 +5,7 @@
 
 import type { Logger } from '../../base/log.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
+import type { ArchiveSetting, Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
 import type { PackStore } from '../../net/rpc/packs.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
@@ -50,7 +50,7 @@ export interface Service {
   committed?(batch: Batch): void;
   /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
   wake?(): Promise<void>;
-  /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. */
+  /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
   livePacks?(index: Index): Promise<PackCatalog>;
   /** For the one service that keeps the archive: what other services get from `worker.coldTier`. */
   coldTier?(): ColdTier | null;
@@ -144,6 +144,11 @@ export interface WorkerContext {
   livePacks(index: Index, codeSince?: Index): Promise<PackCatalog | null>;
   /** The archive that the log names now, if any. */
   coldTier(): ColdTier | null;
+  /**
+   * For the one service that keeps the archive: writes into the log that `archive` has all live packs up to the id `through`. The
+   * scribes then delete their copies. Rejects with CHANGE_REFUSED if the log names another archive, NOT_LEADER or LEADERSHIP_LOST.
+   */
+  markCold(archive: ArchiveSetting, through: number): Promise<void>;
 }
 
 /** The history of a cluster on its scribes. Reads reject with RANGE_GONE for what was dropped, and with UNREACHABLE. */

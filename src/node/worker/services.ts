@@ -166,7 +166,7 @@ export class Services {
     if (driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
     const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
     if (down !== undefined) throw down.unavailable;
-    return (await this.#lastWith('livePacks')?.hooks?.livePacks?.(index)) ?? null;
+    return (await this.#lastWith('livePacks')?.livePacks(index)) ?? null;
   }
 
   /** The built-in services come last, so a user's cannot hide their packs. */
@@ -205,11 +205,13 @@ export class Services {
       memory: () => host.memory,
       configuration,
       changeConfiguration: async (change) => {
-        // A service may also say which packs are cold, which no client can.
-        const { coldThrough = 0, ...asOfClient } = { coldThrough: 0, ...change };
-        checkArgument('change.coldThrough', coldThrough, integer(0));
-        checkChange(asOfClient);
+        checkChange(change);
         await changeMembers(change);
+      },
+      markCold: async (archive, coldThrough) => {
+        checkChange({ kind: 'archive', archive });
+        checkArgument('through', coldThrough, integer(0));
+        await changeMembers({ kind: 'archive', archive, coldThrough });
       },
       commitIndex: () => driver.core.commit,
       tailIndex: () => driver.core.tail.index,

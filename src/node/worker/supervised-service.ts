@@ -9,16 +9,18 @@ import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, type Rule } from '../../base/options.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
+import type { Index } from '../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
+import type { PackCatalog } from '../../wire/packs/pack.ts';
 import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from './service.ts';
 
 const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
 /** The logged clock follows the system clock, which may be set forward during a sleep. */
 const MAX_SLEEP_MILLIS = 10_000;
-/** `wake` counts as hanging after so long, and `read` so long after its caller's deadline. */
+/** `wake` and `livePacks` count as hanging after so long, and `read` so long after its caller's deadline. */
 const HANG_MILLIS = 30_000;
 const STOP_MILLIS = 5000;
 const FAULT_SHOWN_MILLIS = 60_000;
@@ -157,6 +159,13 @@ export class SupervisedService {
     }
   }
 
+  livePacks(index: Index): Promise<PackCatalog | undefined> {
+    return this.#within(HANG_MILLIS, () => this.hooks?.livePacks?.(index)).catch((error: unknown) => {
+      if (isOwnFault(error)) this.#noteFault('livePacks', error);
+      throw error;
+    });
+  }
+
   status(): ServiceStatus | undefined {
     const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
     if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
@@ -171,7 +180,7 @@ export class SupervisedService {
   }
 
   flush(): Promise<void> {
-    return this.#bounded('flush', this.hooks);
+    return this.#windDown('flush', this.hooks);
   }
 
   stop(): Promise<void> {
@@ -229,16 +238,22 @@ export class SupervisedService {
     for (const { reject } of this.#reads) reject(unavailable);
     this.#reads.clear();
     instance.worker.resumeWrites();
-    await this.#bounded('stop', instance.hooks);
+    await this.#windDown('stop', instance.hooks);
   }
 
-  async #bounded(hook: 'flush' | 'stop', hooks: Service | null): Promise<void> {
+  async #windDown(hook: 'flush' | 'stop', hooks: Service | null): Promise<void> {
+    // An earlier fault is the cause of this one.
+    await this.#within(STOP_MILLIS, () => hooks?.[hook]?.()).catch(
+      (error: unknown) => this.#recentFault ?? this.#noteFault(hook, error),
+    );
+  }
+
+  #within<Result>(millis: number, call: () => Result): Promise<Awaited<Result>> {
     let cancel = (): void => {};
-    await new Promise((resolve, reject) => {
-      cancel = this.#parts.clock.setTimer(STOP_MILLIS, () => reject('it does not end'));
-      Promise.resolve(hooks?.[hook]?.()).then(resolve, reject);
-    }).catch((error: unknown) => this.#recentFault ?? this.#noteFault(hook, error)); // an earlier fault is the cause
-    cancel();
+    return new Promise<Awaited<Result>>((resolve, reject) => {
+      cancel = this.#parts.clock.setTimer(millis, () => reject(new Error('it does not end')));
+      Promise.resolve(call()).then(resolve, reject);
+    }).finally(() => cancel());
   }
 
   /** Resolves with whether it has succeeded. */
@@ -248,8 +263,7 @@ export class SupervisedService {
       await hooks?.wake?.();
       return true;
     } catch (error) {
-      const isOwn = !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
-      if (isOwn && hooks === this.hooks) this.#noteFault('wake', error);
+      if (isOwnFault(error) && hooks === this.hooks) this.#noteFault('wake', error);
       return false;
     }
   }
@@ -364,6 +378,8 @@ function atOnce<Result>(result: Result): Result {
   result.catch(() => {});
   throw new TypeError('it must return at once, not a promise');
 }
+
+const isOwnFault = (error: unknown): boolean => !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
 
 const messageOf = (error: unknown): string =>
   typeof error === 'string' ? error : error instanceof Error ? error.message : inspect(error);

@@ -113,6 +113,14 @@ test('a status or metrics that would break their readers are left out', () => {
     }
 });
 
+test('whoever asks for the live packs gets an error if the hook fails or hangs, and it shows', async () => {
+  for (const fails of [throws, rejects, hangs]) {
+    const { service, pass, fault } = supervise(() => ({ livePacks: fails }));
+    await Promise.all([assert.rejects(service.livePacks(1)), pass(30_000)]);
+    assert.match(fault(), /^livePacks: /);
+  }
+});
+
 test('no service keeps its worker from stopping', async () => {
   for (const fails of [throws, rejects, hangs])
     for (const hook of ['flush', 'stop'] as const) {

@@ -97,7 +97,7 @@ class Archiver implements Service {
         // The only copy of acknowledged records must not be on this host's own disk.
         const why = await this.#folder.whyNotShared(setting);
         if (why !== null) throw new ScriptoriumError('STORE_FAILED', why);
-        await this.#worker.changeConfiguration({ kind: 'archive', archive: setting, coldThrough: through });
+        await this.#worker.markCold(setting, through);
       },
     };
   }
