@@ -1,15 +1,16 @@
 /** What the admin server of a worker or a scribe answers. */
 
+import { systemClock } from '../../base/clock.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { Security } from '../../net/security.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { BareWorker } from '../../node/worker/node.ts';
-import type { Overview } from '../operator/monitor/overview.ts';
+import { type ClusterContacts, ClusterWatch } from '../operator/monitor/cluster-status.ts';
+import { type Overview, overviewOf } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { DashboardData } from '../web/browser/data.ts';
 import type { AdminOptions } from './admin-server.ts';
-import { cachedOverview } from './cached-overview.ts';
 import { scribeMetrics, workerMetrics } from './metrics.ts';
 
 type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
@@ -68,3 +69,22 @@ export const adminOfScribe = (node: ScribeNode, security: Security): Answers => 
     }),
   ),
 });
+
+/** A server that hangs is shown as silent after this time. */
+const ANSWER_MILLIS = 800;
+const FRESH_MILLIS = 900;
+
+/** Polls the whole cluster at most once a second, however many browsers ask. `contacts` returns the servers that are known now. */
+function cachedOverview(contacts: () => ClusterContacts): () => Promise<Overview> {
+  const watch = new ClusterWatch(ANSWER_MILLIS);
+  let newest: Promise<Overview> | null = null;
+  let askedAt = 0;
+  const poll = async (): Promise<Overview> => overviewOf(await watch.poll(contacts()));
+  return () => {
+    if (newest === null || systemClock.now() - askedAt > FRESH_MILLIS) {
+      askedAt = systemClock.now();
+      newest = poll();
+    }
+    return newest;
+  };
+}

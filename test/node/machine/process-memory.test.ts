@@ -4,8 +4,7 @@ import { totalmem } from 'node:os';
 import { test } from 'node:test';
 import { MemoryGauge } from '../../../src/node/machine/memory/memory-gauge.ts';
 import { MemoryMeter } from '../../../src/node/machine/memory/memory-meter.ts';
-import { limitBytes, residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
-import { ProcessNeed } from '../../../src/node/machine/memory/process-need.ts';
+import { limitBytes, ProcessNeed, residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
 
 const GIBIBYTE = 2 ** 30;
 

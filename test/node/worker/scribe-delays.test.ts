@@ -1,7 +1,7 @@
 /** How long each scribe takes, as its leader measures it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ScribeDelays } from '../../../src/node/worker/health/scribe-delays.ts';
+import { ScribeDelays } from '../../../src/node/worker/health/metrics.ts';
 
 test('a scribe that confirms late is told from one that confirms at once', () => {
   const delays = new ScribeDelays();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
 import { WaitingCatalogs } from '../../../src/node/scribe/packs/keeper.ts';
-import { PackTable } from '../../../src/ops/archive/service/pack-table.ts';
+import { PackTable } from '../../../src/ops/archive/service/prerequisites.ts';
 import { Tail } from '../../../src/ops/archive/service/tail.ts';
 import { encodeBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';

@@ -12,8 +12,7 @@ import { FULL_SHARE } from '../../../core/limits.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { collectGarbage } from './collect-garbage.ts';
 import type { MemoryGauge } from './memory-gauge.ts';
-import { limitBytes, residentBytes } from './process-memory.ts';
-import { ProcessNeed, type ProcessReading } from './process-need.ts';
+import { limitBytes, ProcessNeed, type ProcessReading, residentBytes } from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** Even a small task counts as this many bytes of commands. */
