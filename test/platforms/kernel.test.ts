@@ -30,7 +30,7 @@ test('ext3 has no fallocate, and its segments get their space all the same', AS_
   const directory = await onNewDisk(context, 'mkfs.ext3');
   if (directory === null) return;
   assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
-  for (const name of readdirSync(directory).filter((it) => /^(segment|freeSegment)/.test(it)))
+  for (const name of readdirSync(directory).filter((it) => /^(segment|spare)-/.test(it)))
     assert.ok(statSync(join(directory, name)).blocks * 512 >= SEGMENT_BYTES, name);
 });
 

@@ -163,7 +163,7 @@ test('S28: no descriptors left (EMFILE) is an error with a code, and none is los
     const before = count();
     try { for (;;) held.push(openSync('/dev/null')); } catch {}
     const codes = new Set();
-    for (let freeSegment = 0; freeSegment < 6; freeSegment++) {
+    for (let free = 0; free < 6; free++) {
       for (let round = 0; round < 20; round++) {
         try { await (await open()).close(); codes.add('opened'); } catch (error) { codes.add(error.code); }
       }

@@ -36,7 +36,8 @@ test('random commands that are replayed late give the same contents', NEEDS_REDI
     assertSame(outcome);
     guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];
   }
-  // Which guards there are depends on the server's version.
+  // Which other guards there are depends on the server's version.
+  assert.ok(guards.includes('sort'), `${guards}`);
   for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => guards.includes(name)))
     await context.test(`the contents differ only without the guard for ${without}`, async () => {
       const run = { program: REDIS_SERVER, seed: 1, ...control };

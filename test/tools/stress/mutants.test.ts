@@ -20,7 +20,8 @@ const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all pr
 const whyNot = ({ faults }: ServerMutant): string | false =>
   faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 
-test('each patch matches the code', () => {
+test('each patch matches the code, and one is tried', () => {
+  assert.ok(TRIED.length > 0);
   for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
 });
