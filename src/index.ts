@@ -7,6 +7,7 @@ export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/st
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
 export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
 export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
+export type { Clock } from './base/clock.ts';
 export {
   ERRORS,
   type ErrorCode,
@@ -61,11 +62,12 @@ export type {
 export type { SpareState, SparesStatus } from './net/status/zones.ts';
 export { Client, type ClientOptions } from './node/client/client.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
-export type { BareWorker } from './node/worker/node.ts';
+export type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
 export type { ArchiveOptions, SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';

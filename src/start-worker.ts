@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import { checkArgument, OBJECT, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
-import { BareWorker, type SharedParts, type WorkerParts } from './node/worker/node.ts';
+import { BareWorker, type WorkerOverrides, type WorkerParts } from './node/worker/node.ts';
 import type { WorkerNodeOptions, WorkerSettings } from './node/worker/options.ts';
 import { type ArchiveOptions, checkWorkerOptions } from './node/worker/options.ts';
 import type { LazyService, ServiceFactory } from './node/worker/service.ts';
@@ -40,13 +40,13 @@ export class WorkerNode extends BareWorker {
    * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
    * if the module cannot be loaded.
    */
-  static start(options: WorkerNodeOptions): Promise<WorkerNode>;
+  static start(options: WorkerNodeOptions, overrides?: WorkerOverrides): Promise<WorkerNode>;
   /** @internal */
-  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
-  static async start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode> {
+  static start(options: WorkerSettings, overrides?: WorkerOverrides): Promise<WorkerNode>;
+  static async start(options: WorkerSettings, overrides?: WorkerOverrides): Promise<WorkerNode> {
     checkWorkerOptions(options);
     const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-    return await BareWorker.launch((parts) => new WorkerNode(parts), services, options, shared);
+    return await BareWorker.launch((parts) => new WorkerNode(parts), services, options, overrides);
   }
 }
 

@@ -1,17 +1,31 @@
 /** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { cpSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ERRORS } from '../../src/base/errors.ts';
 import { listItemsOf } from '../harness/list-items.ts';
 import { ROOT } from '../harness/root.ts';
+import { writeTree } from '../harness/temporary.ts';
 import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles, packagesOf } from './check.ts';
 import { faultsInTestNames } from './faults.ts';
 
 test('src/ keeps its layers, its purity and its words', () => {
   assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);
+});
+
+test('the applications compile against the published declarations, which lack all that is marked as internal', () => {
+  const { compilerOptions } = JSON.parse(readFileSync(join(ROOT, 'tsconfig.json'), 'utf8'));
+  const project = JSON.stringify({ compilerOptions, include: ['src/apps'] });
+  const tree = writeTree({ 'tsconfig.json': project, 'package.json': '{ "type": "module" }' });
+  symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'));
+  cpSync(join(ROOT, 'dist/src'), join(tree, 'src'), { recursive: true, filter: (path) => !/\.js(\.map)?$/.test(path) });
+  cpSync(join(ROOT, 'src/apps'), join(tree, 'src/apps'), { recursive: true });
+  const compiler = [join(ROOT, 'node_modules/typescript/bin/tsc'), '--noEmit', '--composite', 'false'];
+  const { stdout, status } = spawnSync(process.execPath, compiler, { cwd: tree, encoding: 'utf8' });
+  assert.equal(status, 0, stdout);
 });
 
 test('no folder of src/ or native/ has too many files', () => {

@@ -11,12 +11,12 @@ import {
   ScribeNode,
   type ScribeNodeOptions,
   WorkerNode,
+  type WorkerNodeOptions,
+  type WorkerOverrides,
 } from '../../index.ts';
 
 /** The smallest segments, on any file system. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
-
-type WorkerArguments = Parameters<typeof WorkerNode.start>;
 
 export interface RigOptions {
   /** Number of members, which are called `s0`, `s1` and so on; default 1. */
@@ -86,12 +86,12 @@ export class Rig {
   /** Stops the worker of this id if it runs. Does not wait for the new one to be ready. */
   async startWorker(
     workerId: string,
-    options: Partial<WorkerArguments[0]> & Pick<WorkerArguments[0], 'machine'>,
-    shared?: WorkerArguments[1],
+    options: Partial<WorkerNodeOptions> & Pick<WorkerNodeOptions, 'machine'>,
+    overrides?: WorkerOverrides,
   ): Promise<WorkerNode> {
     await this.workers.get(workerId)?.stop();
     const place = { workerId, host: this.#host, port: await this.portOf(workerId) };
-    const worker = await WorkerNode.start({ ...this.contacts, ...place, ...options }, shared);
+    const worker = await WorkerNode.start({ ...this.contacts, ...place, ...options }, overrides);
     this.workers.set(workerId, worker);
     return worker;
   }

@@ -129,8 +129,8 @@ export class Servers {
     const { module, bundle } = this.#release;
     const machine = { module, name: this.#machineName, options: machineOptions };
     // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
-    const shared = { clock, bundle, execArgv: [] };
-    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger }, shared));
+    const overrides = { clock, bundle, execArgv: [] };
+    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger }, overrides));
   }
 
   #watch(server: ScribeNode | WorkerNode): void {

@@ -49,16 +49,22 @@ import { decideRestart } from './restart-policy.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
 
-/**
- * What the workers of a test cluster share.
- * @internal
- */
-export interface SharedParts {
-  /** The source of logged time. Timeouts keep to the system's clock. */
+/** For tests: what a worker otherwise takes from its process. */
+export interface WorkerOverrides {
+  /**
+   * The source of logged time, which all workers of the cluster should share. Timeouts keep to the system's clock.
+   * @defaultValue the system's clock
+   */
   readonly clock?: Clock;
-  /** The state machine's module, bundled already. */
+  /**
+   * The code of `machine.module`, from `bundleModule` in `scriptorium/hosting`.
+   * @defaultValue the worker bundles the module as it is now
+   */
   readonly bundle?: Bundle;
-  /** Flags of Node.js for the state machine's threads. */
+  /**
+   * Flags of Node.js for the state machine's threads.
+   * @defaultValue those of this process
+   */
   readonly execArgv?: readonly string[];
 }
 
@@ -155,7 +161,7 @@ export abstract class BareWorker implements LogService {
     make: (parts: WorkerParts) => Worker,
     builtIn: WorkerIncarnationOptions['serviceTable'],
     options: WorkerSettings,
-    { clock = systemClock, bundle, execArgv }: SharedParts = {},
+    { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<Worker> {
     checkServerRuntime();
     const given = options.machine;
@@ -308,8 +314,9 @@ export abstract class BareWorker implements LogService {
   }
 
   /**
-   * Stops as a crash would: nobody is asked to take over, and calls under way get no answer.
-   * @internal
+   * For tests of a failover: stops without transferring leadership, as a crash would. The port is free when this resolves.
+   * @example await worker.kill();
+   * @throws Never.
    */
   kill(): Promise<void> {
     this.#stopping ??= this.#stop(false);
