@@ -24,7 +24,7 @@ const SEGMENTS = ['--segment-mebibytes', '16'];
 const FAULTS = {
   dead: (cluster: Cluster) => cluster.process('c').killHard(),
   stalled: (cluster: Cluster) => cluster.process('c').kill('SIGSTOP'),
-  full: (_: Cluster, disk: LoopDisk) => disk.fill('filler'),
+  full: (_: Cluster, disk: LoopDisk) => disk.fill('ballast'),
 };
 
 /** Starts a cluster whose scribe c has a small disk of its own, and harms this scribe. */

@@ -91,7 +91,7 @@ function report(file, result, seconds) {
 }
 
 /** Takes files from the queues, the first queue first, until all are empty. */
-async function runLane(queues, prefix = []) {
+async function runSlot(queues, prefix = []) {
   for (const queue of queues)
     for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
       const begun = performance.now();
@@ -105,9 +105,9 @@ const files = chooseFiles();
 const computing = files.filter(onlyComputes);
 const queues = [files.filter((file) => !onlyComputes(file)), computing];
 // Tests of real processes often wait, and that time goes to the simulator. A soak runs one at a time: its loads fill the machine.
-const hasIdleLane = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
-const lanes = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleLane ? [[[computing], LOWEST_PRIORITY]] : [])];
-await Promise.all(lanes.map((lane) => runLane(...lane)));
+const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
+const slots = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : [])];
+await Promise.all(slots.map((slot) => runSlot(...slot)));
 if (failedFiles.length > 0) console.log(`\nto run again: npm test -- ${failedFiles.join(' ')}`);
 console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);
 console.log(`${totals.passed} passed, ${totals.failed} failed`);

@@ -37,7 +37,7 @@ const FILES = {
     'node/scribe/objects',
     'node/scribe/packs',
     'node/worker/deploys',
-    'node/worker/filler',
+    'node/worker/synthetic',
     'node/worker/node',
     'node/worker/snapshots',
     'node/worker/state-comparison',

@@ -51,8 +51,8 @@ uint32_t UpdatePortable(uint32_t crc, const uint8_t* data, size_t bytes) {
   return crc;
 }
 
-// The CRC instruction takes three cycles, but one can start in every cycle. So three lanes are computed in parallel.
-constexpr size_t kLaneBytes = 1024;
+// The CRC instruction takes three cycles, but one can start in every cycle. So three stripes are computed in parallel.
+constexpr size_t kStripeBytes = 1024;
 using ShiftTable = std::array<std::array<uint32_t, 256>, 4>;
 
 constexpr ShiftTable MakeShiftTable(size_t zero_bytes) {
@@ -91,7 +91,7 @@ uint32_t Shift(const ShiftTable& table, uint32_t crc) {
   return table[0][crc & 0xff] ^ table[1][(crc >> 8) & 0xff] ^ table[2][(crc >> 16) & 0xff] ^ table[3][crc >> 24];
 }
 
-constexpr ShiftTable kLaneShift = MakeShiftTable(kLaneBytes);
+constexpr ShiftTable kStripeShift = MakeShiftTable(kStripeBytes);
 constexpr ShiftTable kSectorShift = MakeShiftTable(kCrcSectorBytes);
 
 #if defined(__x86_64__) || defined(__aarch64__)
@@ -115,17 +115,17 @@ bool HasInstruction() { return (getauxval(AT_HWCAP) & (1 << 7)) != 0; }  // HWCA
 #endif
 
 SCRIPTORIUM_CRC_TARGET uint32_t UpdateInstruction(uint32_t crc, const uint8_t* data, size_t bytes) {
-  while (bytes >= 3 * kLaneBytes) {
+  while (bytes >= 3 * kStripeBytes) {
     uint32_t second = 0;
     uint32_t third = 0;
-    for (size_t at = 0; at < kLaneBytes; at += 8) {
+    for (size_t at = 0; at < kStripeBytes; at += 8) {
       crc = Step8(crc, Load<uint64_t>(data + at));
-      second = Step8(second, Load<uint64_t>(data + kLaneBytes + at));
-      third = Step8(third, Load<uint64_t>(data + 2 * kLaneBytes + at));
+      second = Step8(second, Load<uint64_t>(data + kStripeBytes + at));
+      third = Step8(third, Load<uint64_t>(data + 2 * kStripeBytes + at));
     }
-    crc = Shift(kLaneShift, Shift(kLaneShift, crc) ^ second) ^ third;
-    data += 3 * kLaneBytes;
-    bytes -= 3 * kLaneBytes;
+    crc = Shift(kStripeShift, Shift(kStripeShift, crc) ^ second) ^ third;
+    data += 3 * kStripeBytes;
+    bytes -= 3 * kStripeBytes;
   }
   for (; bytes >= 8; bytes -= 8, data += 8) crc = Step8(crc, Load<uint64_t>(data));
   for (; bytes > 0; --bytes, ++data) crc = Step1(crc, *data);

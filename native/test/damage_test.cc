@@ -104,9 +104,9 @@ TEST("S07 S08 R29: the last block of a segment without a footer is judged by the
   healthy.disk->SetContent(kFirst, Flipped(whole, 8 * (at + 70)));
   CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, at);
   // What was dropped stays so, whatever becomes of it.
-  for (const uint8_t filler : {uint8_t{0xff}, uint8_t{0x01}}) {
+  for (const uint8_t pattern : {uint8_t{0xff}, uint8_t{0x01}}) {
     Bytes changed = whole;
-    std::fill_n(changed.begin() + dropped.header.offset, dropped.header.block_bytes, filler);
+    std::fill_n(changed.begin() + dropped.header.offset, dropped.header.block_bytes, pattern);
     healthy.disk->SetContent(kFirst, changed);
     Result<std::unique_ptr<Journal>> again = Open(*healthy.disk);
     CHECK_OK(again.status());

@@ -1,14 +1,14 @@
 /** Defines the type of a `scriptorium` command: its name, its options, and the function that runs it. */
 import type { Options, Settings } from './options/options.ts';
 
-/** A group of related commands: `scriptorium GROUP COMMAND`. */
-export interface CommandGroup {
+/** The first word of related commands: `scriptorium PARENT COMMAND`. */
+export interface ParentCommand {
   readonly name: string;
   readonly summary: string;
 }
 
 export interface Command<O extends Options = Options> {
-  readonly group?: CommandGroup;
+  readonly parent?: ParentCommand;
   readonly name: string;
   readonly summary: string;
   /** For `--help`: what follows the name of the command in a shell. */
@@ -26,7 +26,8 @@ export interface Command<O extends Options = Options> {
 }
 
 /** Returns the words that name a command in a shell, such as `dev` or `members add`. */
-export const fullNameOf = ({ group, name }: Command): string => (group === undefined ? name : `${group.name} ${name}`);
+export const fullNameOf = ({ parent, name }: Command): string =>
+  parent === undefined ? name : `${parent.name} ${name}`;
 
 /** Returns the name of a command's table in the TOML settings file, such as `dev` or `members-add`. */
 export const tableOf = (command: Command): string => fullNameOf(command).replace(' ', '-');

@@ -1,7 +1,7 @@
 /** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
 import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
 import { VERSION } from '../base/version.ts';
-import { type Command, type CommandGroup, fullNameOf, tableOf } from './command.ts';
+import { type Command, fullNameOf, type ParentCommand, tableOf } from './command.ts';
 import type { ListedCommand } from './commands/index.ts';
 import { EXIT } from './exit-codes.ts';
 import { badOption, type Options, type Settings } from './options/options.ts';
@@ -85,12 +85,12 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
     });
 }
 
-function addGroup(
+function addParent(
   program: CommanderCommand,
-  { name, summary }: CommandGroup,
+  { name, summary }: ParentCommand,
   all: readonly Command[],
 ): CommanderCommand {
-  const commands = all.filter(({ group }) => group?.name === name);
+  const commands = all.filter(({ parent }) => parent?.name === name);
   const added = program.command(name).description(summary).addHelpText('after', examplesHelp(commands));
   return added.allowExcessArguments(true).action(() => {
     const names = commands.map((command) => command.name).join(', ');
@@ -113,12 +113,12 @@ export function parseFlags(commands: readonly ListedCommand[], args: readonly st
     .exitOverride()
     .configureOutput({ writeOut: (more) => (text += more), writeErr: () => {}, outputError: () => {} });
   for (const command of commands) {
-    const { group, heading } = command;
+    const { parent, heading } = command;
     program.commandsGroup(heading);
-    // A command can be a group too: `bench` and `bench compare`.
-    const known = program.commands.find((added) => added.name() === group?.name);
-    const parent = group === undefined ? program : (known ?? addGroup(program, group, commands));
-    addCommand(parent, command, (chosen) => (given = chosen));
+    // A command can be a parent too: `bench` and `bench compare`.
+    const known = program.commands.find((added) => added.name() === parent?.name);
+    const owner = parent === undefined ? program : (known ?? addParent(program, parent, commands));
+    addCommand(owner, command, (chosen) => (given = chosen));
   }
   program.commandsGroup('Help:').helpCommand(true);
   try {

@@ -31,12 +31,12 @@ export const FIRST_TERM: Term = 1;
 
 /**
  * `skip`: an operator's order that no state machine apply an earlier entry (R33). `swap`: an operator's order that another
- * module run the state machine from here on. `filler`: the load of a benchmark, which no state machine sees.
+ * module run the state machine from here on. `synthetic`: the load of a benchmark, which no state machine sees.
  */
-export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'filler';
+export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'synthetic';
 
 /** True for the kinds that hold what callers propose, in any number. The others hold one entry of the cluster's own. */
-export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'filler';
+export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic';
 
 /** Identifies the code of a state machine: its name, and the hash of its bundle or its version, as 32 hex digits. */
 export interface MachineCode {

@@ -66,8 +66,8 @@ export interface ProposeRequest {
 }
 
 /** Like a proposal, for entries that no state machine sees. With `evenIfFull`, also if the log cannot be compacted. */
-interface FillRequest extends Omit<ProposeRequest, 'kind'> {
-  readonly kind: 'fill';
+interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
+  readonly kind: 'proposeSynthetic';
 }
 
 /** Reply to a proposal after all its entries are committed and applied. `results` has the format of results.ts. */
@@ -171,7 +171,7 @@ const ANSWERS = {
 type Numbered<Message> = Message & { readonly request: number };
 export type ClientCall = UnionOf<typeof CALLS>;
 export type ClientAnswer = UnionOf<typeof ANSWERS> | ProposeReply | QueryReply;
-export type ClientRequest = Numbered<ClientCall> | ProposeRequest | FillRequest | QueryRequest;
+export type ClientRequest = Numbered<ClientCall> | ProposeRequest | SyntheticRequest | QueryRequest;
 export type ClientReply = Numbered<ClientAnswer>;
 export type Failure = Extract<ClientReply, { kind: 'failure' }>;
 
@@ -179,7 +179,7 @@ export type Failure = Extract<ClientReply, { kind: 'failure' }>;
 export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Array {
   switch (message.kind) {
     case 'propose':
-    case 'fill': {
+    case 'proposeSynthetic': {
       const writer = start(FRAME_TYPES[message.kind], message.request, message.section.length, memory);
       writer.u32(message.deadlineMillis);
       writer.u8(message.evenIfFull ? 1 : 0);
@@ -231,7 +231,7 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
   const request = head.u64();
   switch (type) {
     case FRAME_TYPES.propose:
-    case FRAME_TYPES.fill: {
+    case FRAME_TYPES.proposeSynthetic: {
       const deadlineMillis = head.u32();
       const evenIfFull = head.flag();
       const count = head.u32();
@@ -239,7 +239,7 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       if (count === 0 || section.length > MAX_BODY_BYTES) throw badFrame('a proposal of nothing, or of too much');
       if (countEntries(section) !== count) throw badFrame('entries that are not what the proposal counts');
       return {
-        kind: type === FRAME_TYPES.fill ? 'fill' : 'propose',
+        kind: type === FRAME_TYPES.proposeSynthetic ? 'proposeSynthetic' : 'propose',
         request,
         deadlineMillis,
         evenIfFull,

@@ -16,7 +16,7 @@ const APPEND = { prevIndex: 48, prevTerm: 56, commit: 64, round: 72, echo: 80, l
 const REPLY = { index: 48, term: 56, round: 65, lease: 73, fsync: 77 } as const;
 const BATCH = { kind: 5, sublog: 8, term: 16, firstIndex: 24, timestamp: 32, count: 40, bodyBytes: 44 } as const;
 const COMMAND = 1;
-const FILLER = 5;
+const SYNTHETIC = 5;
 const TWO_32 = 2 ** 32;
 /** The batches of an append begin at this offset. */
 export const APPEND_HEAD_BYTES = 89;
@@ -42,7 +42,7 @@ export class FastPathFrames {
 
   /**
    * True if the frame is a valid append of this leader, without `echo`, that continues its entry `tail` with commands or
-   * filler of its term. The magic, version, flags, size limit and checksums of the batches are left to the journal.
+   * synthetic load of its term. The magic, version, flags, size limit and checksums of the batches are left to the journal.
    */
   read(frame: Uint8Array, tail: Index): boolean {
     const { length } = frame;
@@ -73,13 +73,13 @@ export class FastPathFrames {
     return frame;
   }
 
-  /** Returns 0 unless all batches hold commands or filler of this term, and follow `tail` without a gap. */
+  /** Returns 0 unless all batches hold commands or synthetic load of this term, and follow `tail` without a gap. */
   #countCommands(frame: Uint8Array, tail: Index): number {
     let total = 0;
     for (let at = APPEND_HEAD_BYTES; at < frame.length; ) {
       const body = at + BATCH_HEADER_BYTES;
       if (body > frame.length || u64At(frame, at + BATCH.sublog) !== 0) return 0;
-      if (frame[at + BATCH.kind] !== COMMAND && frame[at + BATCH.kind] !== FILLER) return 0;
+      if (frame[at + BATCH.kind] !== COMMAND && frame[at + BATCH.kind] !== SYNTHETIC) return 0;
       if (u64At(frame, at + BATCH.term) !== this.term || u64At(frame, at + BATCH.firstIndex) !== tail + total + 1)
         return 0;
       const count = u32At(frame, at + BATCH.count);

@@ -67,7 +67,7 @@ export const FRAME_TYPES = {
   swap: 69,
   swapped: 70,
   measureDisk: 71,
-  fill: 72,
+  proposeSynthetic: 72,
   override: 73,
   probeDisk: 74,
   relay: 78,

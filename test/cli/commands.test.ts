@@ -23,9 +23,9 @@ function examplesInHelp(name: string): readonly string[][] {
   return examples;
 }
 
-test('the help of each command and group has examples, and they are accepted', () => {
+test('the help of each command and parent command has examples, and they are accepted', () => {
   for (const command of commands) {
-    if (command.group !== undefined) examplesInHelp(command.group.name);
+    if (command.parent !== undefined) examplesInHelp(command.parent.name);
     for (const args of examplesInHelp(fullNameOf(command))) {
       const parsed = parseCommandLine(commands, args, {});
       assert.equal('command' in parsed && parsed.command, command, args.join(' '));

@@ -25,7 +25,7 @@ const SHARED: Readonly<Record<string, (path: string) => readonly string[]>> = {
 
 /** Leaves no room on the disk; removing the folder gives it back. */
 async function fill(path: string): Promise<string> {
-  const folder = join(path, 'filler');
+  const folder = join(path, 'ballast');
   mkdirSync(folder);
   let count = 0;
   for (let bytes = statfsSync(path).bavail * 4096; bytes >= 4096; ) {
@@ -43,11 +43,11 @@ async function fill(path: string): Promise<string> {
 /** A log whose segments are shared with a copy, on a disk that is full. */
 class FullDisk {
   readonly path: string;
-  readonly #filler: string;
+  readonly #ballast: string;
 
-  private constructor(path: string, filler: string) {
+  private constructor(path: string, ballast: string) {
     this.path = path;
-    this.#filler = filler;
+    this.#ballast = ballast;
   }
 
   static async make(path: string, shared: readonly string[]): Promise<FullDisk> {
@@ -56,7 +56,7 @@ class FullDisk {
   }
 
   free(): void {
-    rmSync(this.#filler, { recursive: true });
+    rmSync(this.#ballast, { recursive: true });
   }
 }
 

@@ -41,7 +41,7 @@ test('the log decides where the archive is, and nothing is uploaded without its 
 
     // A planned stop leaves nothing behind, although no other leader follows.
     await using client = await Client.connect({ workers: [cluster.workers[0]!.address] });
-    const { firstIndex } = await client.fillBatch([Buffer.alloc(10)]);
+    const { firstIndex } = await client.proposeSyntheticBatch([Buffer.alloc(10)]);
     await cluster.process('w1').stop();
     const verified = await succeed('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
     assert.ok(JSON.parse(verified).spans.at(-1).last.index >= firstIndex, verified);
@@ -50,7 +50,7 @@ test('the log decides where the archive is, and nothing is uploaded without its 
     await succeed('archive', 'off', ...where);
     await cluster.process('w1').stop();
     await cluster.startWorker('w1');
-    await client.fillBatch([Buffer.alloc(10)]);
+    await client.proposeSyntheticBatch([Buffer.alloc(10)]);
     assert.match(await succeed('status', ...where), /archive OFF, although a worker names .*first/);
   });
 });

@@ -147,7 +147,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   ]);
   last.kill('SIGUSR2');
   relay.cutOff([last.pid], 'to-server');
-  small.fill('filler');
+  small.fill('ballast');
   await writeUntilFull(cluster, 'b');
   planted.undoing(() => lazy.cutPower('c', 0)); // a process cannot end while it waits for this disk
   lazy.setCondition('c', 'frozen');

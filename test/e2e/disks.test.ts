@@ -16,9 +16,9 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { assertRefused } from './refusals.ts';
 
 const MEBIBYTE = 1024 * 1024;
-/** Room for one segment of 16 MiB and the filler, not for a second segment. */
+/** Room for one segment of 16 MiB and the ballast, not for a second segment. */
 const DISK_MEBIBYTES = 96;
-const FILLER_MEBIBYTES = 68;
+const BALLAST_MEBIBYTES = 68;
 const VALUE_BYTES = 64 * 1024;
 /** More than a segment of 16 MiB. */
 const VALUES = 300;
@@ -110,8 +110,8 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   const from = ['--cluster', cluster.clusterFile, '--only', 'c'];
   await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
   cluster.scribes[2]!.directory = directory;
-  const filler = join(disk.path, 'filler');
-  writeFileSync(filler, Buffer.alloc(FILLER_MEBIBYTES * MEBIBYTE));
+  const ballast = join(disk.path, 'ballast');
+  writeFileSync(ballast, Buffer.alloc(BALLAST_MEBIBYTES * MEBIBYTE));
   await cluster.startAll();
   let redis = await RedisClient.connect((await cluster.leader()).redis);
 
@@ -143,7 +143,7 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   await cluster.process('a').killHard();
   await checkAll();
   const waiting = set(VALUES);
-  rmSync(filler);
+  rmSync(ballast);
   await waiting;
   await until('c to catch up', async () => {
     const leader = await cluster.workerStatus(again.id);

@@ -57,9 +57,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     await assertRefused(second, { exit: 3, code: 'LOCKED', reason: /open in (process \d+|another process)/ });
   },
   'disk full': async (cluster, _, disk) => {
-    disk.fill('filler');
+    disk.fill('ballast');
     await cluster.leader();
-    rmSync(join(disk.path, 'filler'));
+    rmSync(join(disk.path, 'ballast'));
   },
   'idle connections': async (cluster) => {
     const addresses = [...cluster.scribes, ...cluster.workers].map(({ address }) => address);

@@ -11,8 +11,8 @@ async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
   const outfile = join(temporaryDirectory(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
   const settings = { bundle: true, platform: 'node', metafile: true, logLevel: 'silent' } as const;
   const { metafile } = await build({ ...settings, entryPoints: [entry], format, outfile });
-  const packed = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
-  assert.doesNotMatch(packed.join('\n'), /node_modules/);
+  const bundled = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
+  assert.doesNotMatch(bundled.join('\n'), /node_modules/);
   return outfile;
 }
 

@@ -38,11 +38,11 @@ const adaptTo =
     clients: 0,
     faults: new Map(),
     network: { fromMillis: ONE_WAY_MILLIS - 0.5, toMillis: ONE_WAY_MILLIS + 0.5 },
-    disk: { fromMillis: 0.1, toMillis: 0.5, maxGroup: 100 },
+    disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
     applyMillis: 0.5,
     clockDrift: 0,
     stragglers: false,
-    fillers: 0,
+    syntheticEntries: 0,
     worker: {
       ...plan.worker,
       heartbeatMillis: HEARTBEAT_MILLIS,

@@ -7,7 +7,7 @@ import type { Batch, Configuration, EntryId } from '../../src/core/types.ts';
 import { demand } from './violation.ts';
 
 /** An entry that no client waits for: it makes batches longer. */
-export const FILLER = -1;
+export const SYNTHETIC = -1;
 /** Commands from this number on belong to calls that are sent again: they may be in the log several times. */
 export const NUMBERED = 1_000_000_000;
 
@@ -17,7 +17,7 @@ export interface LogNode {
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly previous: LogNode | null;
-  /** Numbers of the clients' commands inside, or `FILLER`; empty for no-ops and configurations. */
+  /** Numbers of the clients' commands inside, or `SYNTHETIC`; empty for no-ops and configurations. */
   readonly commands: readonly number[];
   /** The newest configuration of the log up to and including this node. */
   readonly configured: LogNode | null;

@@ -57,7 +57,7 @@ export interface Plan {
   /** Faults that are left out, by their number in the run: what shrinking found not to matter. */
   readonly leftOut: ReadonlySet<number>;
   readonly network: Span;
-  readonly disk: Span & { readonly maxGroup: number };
+  readonly disk: Span & { readonly maxWritesPerSync: number };
   readonly applyMillis: number;
   /** Largest deviation of a process's clock rate from true time. */
   readonly clockDrift: number;
@@ -66,7 +66,7 @@ export interface Plan {
   /** Mean pause of a client between operations. */
   readonly thinkMillis: number;
   /** Entries added to each batch, at most. */
-  readonly fillers: number;
+  readonly syntheticEntries: number;
   readonly worker: WorkerOptions;
   /** The election time-out that the scribes are set to, or null: the workers'. */
   readonly scribeTimeoutMillis: number | null;
@@ -171,12 +171,12 @@ export function makePlan(seed: number, random: Random): Plan {
     slowness: 1,
     leftOut: new Set(),
     network: { fromMillis: 0.1, toMillis: random.pick([1, 5, 30]) },
-    disk: { fromMillis: 0.1, toMillis: random.pick([1, 10, 40, 150]), maxGroup: random.pick([1, 3, 100]) },
+    disk: { fromMillis: 0.1, toMillis: random.pick([1, 10, 40, 150]), maxWritesPerSync: random.pick([1, 3, 100]) },
     applyMillis: random.pick([0.5, 5, 60]),
     clockDrift: random.pick([0, 0.01, 0.05]),
     stragglers: random.chance(0.5),
     thinkMillis: random.pick([3, 15, 60]),
-    fillers: random.pick([0, 0, 2, 6]),
+    syntheticEntries: random.pick([0, 0, 2, 6]),
     worker: {
       ...workerOptions(random),
       maxFedLearners: [64, 1, 0][seed % 3] as number,

@@ -299,7 +299,7 @@ export class ScribeHost extends Host implements LogStore {
   }
 
   #flush(): void {
-    for (const begun of this.#disk.submit(this.world.plan.disk.maxGroup)) {
+    for (const begun of this.#disk.submit(this.world.plan.disk.maxWritesPerSync)) {
       this.world.schedule.after(this.#diskDelay(), () => {
         if (this.alive) this.#complete(begun);
       });

@@ -23,7 +23,7 @@ import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
 import { HaltChecks } from './halt-checks.ts';
 import { Host, type HostEvent } from './host.ts';
-import { configurationsSince, covering, describeId, FILLER } from './log-tree.ts';
+import { configurationsSince, covering, describeId, SYNTHETIC } from './log-tree.ts';
 import { decodeNumber, demandAnswer, encodeNumber, SimulatedThread } from './machine-thread.ts';
 import type { Operation } from './operations.ts';
 import type { Snapshot } from './snapshots.ts';
@@ -146,8 +146,8 @@ export class WorkerHost extends Host {
   /** A client's write, sometimes in company: a proposal may have several entries. */
   submit(operation: Operation): void {
     this.whenRunning(() => {
-      const fillers = this.random.integer(0, this.world.plan.fillers + 1);
-      const commands = [operation.number, ...new Array<number>(fillers).fill(FILLER)].map(encodeNumber);
+      const syntheticEntries = this.random.integer(0, this.world.plan.syntheticEntries + 1);
+      const commands = [operation.number, ...new Array<number>(syntheticEntries).fill(SYNTHETIC)].map(encodeNumber);
       const bytes = commands.reduce((sum, { length }) => sum + 4 + length, 0);
       this.#open.add(operation);
       let isSettled = false;

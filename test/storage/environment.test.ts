@@ -229,7 +229,7 @@ test('S28: a program that has used up its descriptors for a moment keeps its log
 
 /** Leaves no inode on the disk; removing the folder gives them back. */
 function takeInodes(disk: LoopDisk): string {
-  const folder = join(disk.path, 'filler');
+  const folder = join(disk.path, 'ballast');
   mkdirSync(folder);
   assert.throws(
     () => {
@@ -253,7 +253,7 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
   });
   const opened = await TestJournal.open(directory, { onSpace: (shortage) => shortage === null && space() });
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1, entryBytes: MEBIBYTE })));
-  const filler = takeInodes(disk);
+  const ballast = takeInodes(disk);
   let index = 1;
   await assert.rejects(
     async () => {
@@ -262,7 +262,7 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
     },
     { code: 'NO_SPACE', outcome: 'not-executed' },
   );
-  rmSync(filler, { recursive: true });
+  rmSync(ballast, { recursive: true });
   // A journal that nobody waits for holds no process.
   const alive = setInterval(() => {}, 60_000);
   await again;

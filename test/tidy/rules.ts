@@ -95,7 +95,7 @@ export const RETIRED_WORDS: Readonly<Record<string, string>> = {
   'break off': 'abort',
   twin: 'duplicate',
   twins: 'duplicates',
-  'first state': 'bootstrap',
+  'first state': 'initial state',
   pace: 'throttle',
   orders: 'admin commands',
   'worker record': 'worker metrics',
@@ -131,10 +131,21 @@ export const RETIRED_WORDS: Readonly<Record<string, string>> = {
   doubt: 'durability warning',
   'worker machine': 'worker core',
   'scribe machine': 'scribe core',
+  filler: 'synthetic load',
+  fillers: 'synthetic entries',
+  lane: 'fast path',
+  lanes: 'semaphore, slots or rows',
+  survey: 'poll',
+  detour: 'relay fallback',
+  detours: 'relay fallback',
+  mender: 'repair',
+  intake: 'upload validation',
+  landmark: 'canary object',
+  landmarks: 'canary objects',
 };
 
 /** Standard terms that contain a retired word. */
-export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback)\b/g;
+export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback|zero filler)\b/g;
 
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [

@@ -53,10 +53,18 @@ const SHOP = { file: 'shop-2.js', hash: '00112233445566778899aabbccddeeff' };
 
 const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentionDays: 30 };
 
+/** Golden vectors keep their names, so those of synthetic load have older ones. */
+const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
+
 /** One batch of each kind. */
 export const BATCHES = {
   noop: encodeNoopBatch(place(7, 41)),
-  filler: encodeBatch({ ...place(7, 42), kind: 'filler', count: commands.count, body: commands.section }),
+  [SYNTHETIC_NAMES.batch]: encodeBatch({
+    ...place(7, 42),
+    kind: 'synthetic',
+    count: commands.count,
+    body: commands.section,
+  }),
   command: encodeBatch({ ...place(7, 42), kind: 'command', count: commands.count, body: commands.section }),
   configuration: encodeConfigurationBatch(place(8, 45), configuration),
   skip: encodeSkipBatch(place(8, 46), 42),
@@ -183,7 +191,13 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   propose: { kind: 'propose', request: 1, deadlineMillis: 5000, evenIfFull: true, ...entries('SET a 1', 'SET b 2') },
   query: { kind: 'query', request: 2, deadlineMillis: 250, query: Buffer.from('GET a') },
   status: { kind: 'status', request: 3 },
-  fill: { kind: 'fill', request: 31, deadlineMillis: 5000, evenIfFull: false, ...entries('any', 'bytes') },
+  proposeSynthetic: {
+    kind: 'proposeSynthetic',
+    request: 31,
+    deadlineMillis: 5000,
+    evenIfFull: false,
+    ...entries('any', 'bytes'),
+  },
   probeDisk: { kind: 'probeDisk', request: 32 },
   override: {
     kind: 'override',
@@ -297,7 +311,7 @@ const sample = <T extends { readonly kind: string }>(
   value: T,
   encode: (value: T) => Uint8Array,
   decode: (frame: Uint8Array) => unknown,
-  name = value.kind,
+  name = value.kind === 'proposeSynthetic' ? SYNTHETIC_NAMES.request : value.kind,
 ): Sample => ({ name, value, frame: encode(value), decode });
 
 /** Every frame of the wire format, with the decoder that reads it. */

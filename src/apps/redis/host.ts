@@ -58,7 +58,7 @@ export class RedisHost implements EngineServer {
   #log: EngineLog | null = null;
   /** The last entry that was applied. */
   #base: SnapshotBase | null = null;
-  /** The last entry that completes a group of effects. The snapshot of a server that is fed gets this index. */
+  /** The last entry that completes a unit of effects. The snapshot of a server that is fed gets this index. */
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();

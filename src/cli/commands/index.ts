@@ -1,5 +1,5 @@
 /**
- * All `scriptorium` commands by their first word, in the groups and the order of `--help`. Each is loaded when it is
+ * All `scriptorium` commands by their first word, under the headings and in the order of `--help`. Each is loaded when it is
  * needed: all together take twice as long to start as most of them alone. Those of a service are in cli/services, beside
  * the options that it adds to `worker` and `dev`.
  */

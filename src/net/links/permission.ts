@@ -37,7 +37,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   propose: USERS,
   query: USERS,
   watchWorkers: USERS,
-  fill: OPERATORS,
+  proposeSynthetic: OPERATORS,
   relay: USERS,
   changeMembers: OPERATORS,
   skip: OPERATORS,

@@ -30,8 +30,8 @@ export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
   const scribes = votersOf(configuration).map(({ address }) => address);
   const sets = [configuration, configuration.outgoing ?? configuration];
-  const spare = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
-  return { scribes, quorum: Math.max(1, scribes.length - spare) };
+  const tolerated = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
+  return { scribes, quorum: Math.max(1, scribes.length - tolerated) };
 }
 
 /**

@@ -70,7 +70,7 @@ export class Call<T> {
   /** True if the commands are to be appended even if the leader's memory is full. */
   evenIfFull = false;
   /** True if no state machine is to see the entries. They need no session: it does no harm if they are logged twice. */
-  isFiller = false;
+  isSynthetic = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
   /** Called when the call ends, however it does. */
@@ -171,7 +171,7 @@ export class Call<T> {
     const harmless = !this.sent || typed?.outcome === 'not-executed';
     const lostAnswer = typed?.code === 'CONNECTION_LOST' || typed?.code === 'LEADERSHIP_LOST';
     const passing = typed?.retriable === true || lostAnswer;
-    const mayRepeat = this.#session !== null || this.isFiller;
+    const mayRepeat = this.#session !== null || this.isSynthetic;
     if (!(harmless || (lostAnswer && mayRepeat)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
       this.reject(error);
       return;

@@ -107,19 +107,19 @@ export class Client implements LogService {
     () => MAX_FRAME_FILL_BYTES,
     (call, commands) => this.#propose(call, commands),
   );
-  readonly #filler = new Proposer(
+  readonly #synthetic = new Proposer(
     this.#calls,
     () => MAX_FRAME_FILL_BYTES,
     (call, commands) => this.#propose(call, commands),
-    'filler',
+    'synthetic',
   );
   readonly #finder: LeaderFinder;
   readonly #near: NearWorker | null;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
-  /** Calls with different deadlines or signals share frames too. Filler has a kind of frame of its own. */
+  /** Calls with different deadlines or signals share frames too. Synthetic load has a kind of frame of its own. */
   readonly #commandFrames = this.#frameBatcher();
-  readonly #fillerFrames = this.#frameBatcher();
+  readonly #syntheticFrames = this.#frameBatcher();
   #closed = false;
 
   private constructor(
@@ -181,16 +181,16 @@ export class Client implements LogService {
    * certificate. Without `evenIfFull`, a cluster that cannot compact its log refuses it with SNAPSHOT_REFUSED.
    * @internal
    */
-  fill(bytes: Uint8Array, options?: ProposeOptions): Promise<Applied> {
-    return this.#filler.propose(bytes, options);
+  proposeSynthetic(bytes: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    return this.#synthetic.propose(bytes, options);
   }
 
   /**
    * Appends several entries that no state machine sees, of at most 4 MiB in total. It needs an operator's certificate.
    * @internal
    */
-  fillBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
-    return this.#filler.proposeBatch(entries, options);
+  proposeSyntheticBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#synthetic.proposeBatch(entries, options);
   }
 
   /**
@@ -247,7 +247,7 @@ export class Client implements LogService {
   async close(): Promise<void> {
     this.#closed = true;
     this.#proposer.flush();
-    this.#filler.flush();
+    this.#synthetic.flush();
     this.#calls.rejectAll('the client was closed');
     this.#near?.close();
     await this.#finder.close();
@@ -292,7 +292,7 @@ export class Client implements LogService {
 
   #gather(outgoing: Outgoing): void {
     const { call, commands } = outgoing;
-    const frames = call.isFiller ? this.#fillerFrames : this.#commandFrames;
+    const frames = call.isSynthetic ? this.#syntheticFrames : this.#commandFrames;
     frames.batchFor(commands.bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }
 
@@ -369,8 +369,15 @@ function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: numbe
   for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
   const { count, section } = writer.take();
   const deadlineMillis = Math.max(...frame.map(({ call }) => call.remainingMillis));
-  const { evenIfFull, isFiller } = (frame[0] as Outgoing).call;
-  return (request) => ({ kind: isFiller ? 'fill' : 'propose', request, deadlineMillis, evenIfFull, count, section });
+  const { evenIfFull, isSynthetic } = (frame[0] as Outgoing).call;
+  return (request) => ({
+    kind: isSynthetic ? 'proposeSynthetic' : 'propose',
+    request,
+    deadlineMillis,
+    evenIfFull,
+    count,
+    section,
+  });
 }
 
 function settle(frame: readonly Outgoing[], answer: Answer): void {

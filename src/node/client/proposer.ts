@@ -41,7 +41,7 @@ const MIN_OPENING_MILLIS = 5_000;
 export class Proposer {
   readonly #calls: Calls;
   readonly #send: Send;
-  readonly #isFiller: boolean;
+  readonly #isSynthetic: boolean;
   readonly #batcher: Batcher<SharedCall>;
   #session: Session | null = null;
   /** Calls that wait until a session is open. */
@@ -52,8 +52,8 @@ export class Proposer {
   #opening: Call<Proposed> | null = null;
 
   /** `maxCallBytes`: the size at which the commands of a tick leave before it ends. */
-  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: 'command' | 'filler' = 'command') {
-    this.#isFiller = kind === 'filler';
+  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: 'command' | 'synthetic' = 'command') {
+    this.#isSynthetic = kind === 'synthetic';
     this.#calls = calls;
     this.#batcher = new Batcher({
       maxBytes: () => maxCallBytes() - SESSION_HEADER_BYTES,
@@ -96,8 +96,8 @@ export class Proposer {
   #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
     const begin = (call: Call<Proposed>): void => {
       call.ended = () => commands.release();
-      call.isFiller = this.#isFiller;
-      if (call.isFiller) this.#send(call, commands);
+      call.isSynthetic = this.#isSynthetic;
+      if (call.isSynthetic) this.#send(call, commands);
       else if (!this.#usable(call.beganAt))
         this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
       else this.#number(this.#session as Session, call, commands);

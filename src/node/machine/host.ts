@@ -13,16 +13,16 @@ import { asStateDigest, type Checkpoint } from './checkpoint.ts';
 import { describeCode, isSameCode } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
+import { type FlatTask, flattenApply, flattenRead, unflattenResults } from './flat-messages.ts';
 import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
-import { type PackedTask, packApply, packRead, unpackResults } from './packing.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
 import type {
   ApplyTask,
+  FlatResults,
   LoadOutcome,
   MachineBatch,
-  PackedResults,
   ReadOutcome,
   ReadTask,
   Reply,
@@ -233,9 +233,9 @@ export class MachineHost {
       next += count;
     }
     const run = this.#nextRun++;
-    const packed = packApply(run, batches);
+    const flat = flattenApply(run, batches);
     if (this.#refusal === null) this.#handedIndex = next - 1;
-    const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [packed[0]], packed);
+    const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [flat[0]], flat);
     return answer as Promise<(Uint8Array | null)[]>;
   }
 
@@ -365,8 +365,8 @@ export class MachineHost {
     if (queries.length === 0) return [];
     try {
       const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#handedIndex, queries };
-      const packed = packRead(task);
-      const { bytes: section, count, thrown } = (await this.#run(task, [packed[0]], packed)) as ReadOutcome;
+      const flat = flattenRead(task);
+      const { bytes: section, count, thrown } = (await this.#run(task, [flat[0]], flat)) as ReadOutcome;
       for (const error of thrown) this.#options.threw?.(error);
       return decodeResults(Buffer.from(section.buffer), count).map(({ failed, bytes }) =>
         failed ? decodeThrown(bytes) : bytes,
@@ -393,11 +393,11 @@ export class MachineHost {
     );
   }
 
-  #run(task: Run['task'], transfer: (ArrayBuffer | MessagePort)[] = [], packed?: PackedTask): Promise<unknown> {
+  #run(task: Run['task'], transfer: (ArrayBuffer | MessagePort)[] = [], flat?: FlatTask): Promise<unknown> {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      this.#thread.post(packed ?? (task as Task), transfer);
+      this.#thread.post(flat ?? (task as Task), transfer);
       if (this.#pending.push({ task, resolve, reject }) === 1) this.#progress();
     });
   }
@@ -424,14 +424,14 @@ export class MachineHost {
     else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));
   }
 
-  #applied(index: number, results: PackedResults): (Uint8Array | null)[] {
+  #applied(index: number, results: FlatResults): (Uint8Array | null)[] {
     const { 1: checkpoint, 2: thrown, 3: reports } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
     if (checkpoint !== null) this.#keep(checkpoint);
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
     this.observer?.applied(reports);
-    return unpackResults(results);
+    return unflattenResults(results);
   }
 
   async #load(): Promise<void> {

@@ -5,9 +5,9 @@
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
 import { releaseFreedMemory } from '../../base/addon/addon.ts';
+import type { FlatTask } from './flat-messages.ts';
 import { type Mailbox, send } from './mailbox.ts';
 import type { MemoryGauge } from './memory/memory-gauge.ts';
-import type { PackedTask } from './packing.ts';
 import type { Reply, Task } from './tasks.ts';
 
 /** Node's default of 48 MiB makes pauses of up to 40 ms when a state machine stores values of a few KiB. */
@@ -67,7 +67,7 @@ export class MachineThread {
     this.#pool.run({ port: port2, sent } satisfies Mailbox, { transferList: [port2] }).catch(report);
   }
 
-  post(task: Task | PackedTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
+  post(task: Task | FlatTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
     this.#gauge.tell(copies.size > 0);
     send(this.#mailbox, task, transfer);
   }

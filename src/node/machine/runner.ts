@@ -20,7 +20,7 @@ import { encodeBlocks, PieceReader } from './snapshot-format.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 
-/** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
+/** Stop answering the queries of a task when the answers reach this many bytes. The caller sends the rest again. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 
 /** A checkpoint is due after the first log batch in each such span of the log's own time, alike on all workers. */

@@ -126,7 +126,7 @@ export type Task =
 export type Reports = Readonly<Record<string, unknown>> | string | null;
 
 /** An `ApplyOutcome` on its way to the host. */
-export type PackedResults = [
+export type FlatResults = [
   bytes: ArrayBuffer,
   checkpoint: Checkpoint | null,
   thrown: readonly ThrownError[] | null,
@@ -139,7 +139,7 @@ export type PackedResults = [
  * to the oldest unanswered `ApplyTask`.
  */
 export type Reply =
-  | PackedResults
+  | FlatResults
   | { readonly run: number; readonly outcome: unknown; readonly moved?: ArrayBuffer | undefined }
   | { readonly error: unknown };
 

@@ -5,18 +5,18 @@ import type { MessagePort } from 'node:worker_threads';
 import { receiveBlocks } from './block-feed.ts';
 import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
+import { type FlatTask, flattenResults, unflattenTask } from './flat-messages.ts';
 import { allowLateWork, forbidLateWork } from './late-work.ts';
 import { type Mailbox, receive } from './mailbox.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { MemoryMeter, type StateKind } from './memory/memory-meter.ts';
-import { type PackedTask, packResults, unpackTask } from './packing.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
 import type {
+  FlatResults,
   LoadOutcome,
   LoadTask,
-  PackedResults,
   Reply,
   RestoreTask,
   SnapshotOutcome,
@@ -55,7 +55,7 @@ async function serve(mailbox: Mailbox): Promise<never> {
 }
 
 const taskOf = (message: unknown): Task =>
-  Array.isArray(message) ? unpackTask(message as PackedTask) : (message as Task);
+  Array.isArray(message) ? unflattenTask(message as FlatTask) : (message as Task);
 
 const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((resolve) => stream.write('', resolve));
 
@@ -81,7 +81,7 @@ function post(port: MessagePort, reply: Reply): void {
   else port.postMessage(reply, 'moved' in reply && reply.moved !== undefined ? [reply.moved] : []);
 }
 
-function postResults(port: MessagePort, results: PackedResults): void {
+function postResults(port: MessagePort, results: FlatResults): void {
   try {
     port.postMessage(results, [results[0]]);
   } catch (error) {
@@ -106,7 +106,7 @@ function handle(task: Task): Reply {
       endSnapshot();
       const outcome = machine.apply(task);
       gauge.sessions = machine.sessions;
-      return packResults(outcome);
+      return flattenResults(outcome);
     }
     case 'read': {
       const outcome = machine.read(task);

@@ -34,7 +34,7 @@ const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 const SMALL_RESULTS_BYTES = 64 * 1024;
 
 /** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
-const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set(['propose', 'fill', 'changeMembers']);
+const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set(['propose', 'proposeSynthetic', 'changeMembers']);
 
 export interface ClientBackend {
   leaderAddress(): string | null;
@@ -172,7 +172,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       }
     } else if (message.kind === 'measureDisk' || message.kind === 'probeDisk') {
       refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
-    } else if (message.kind !== 'propose' && message.kind !== 'fill') {
+    } else if (message.kind !== 'propose' && message.kind !== 'proposeSynthetic') {
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
     } else {
       const { count, section, deadlineMillis, evenIfFull } = message;
@@ -189,7 +189,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         count,
         bytes: section.length,
         evenIfFull,
-        isFiller: message.kind === 'fill',
+        isSynthetic: message.kind === 'proposeSynthetic',
         timeoutMillis: deadlineMillis / 2,
         write,
         settle,

@@ -26,7 +26,7 @@ import { BatchMemory } from './proposals/batch-memory.ts';
 import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { StateHost } from './running-worker.ts';
-import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
+import { type InitialState, StateRecovery } from './snapshots/state-recovery.ts';
 import { preload } from './supervised-service.ts';
 
 export class WorkerIncarnation {
@@ -46,7 +46,7 @@ export class WorkerIncarnation {
   #heardMembers: readonly string[] = [];
   #ended = false;
   readonly #ending = new AbortController();
-  readonly #search: Bootstrap;
+  readonly #search: StateRecovery;
   #jobs: BackgroundJobs | null = null;
 
   private constructor(options: WorkerIncarnationOptions, host: StateHost) {
@@ -73,7 +73,7 @@ export class WorkerIncarnation {
         client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
       },
     });
-    this.#search = new Bootstrap({
+    this.#search = new StateRecovery({
       access: options.access,
       host,
       needs: options.needs,

@@ -160,7 +160,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** History of state machine crashes, shared by all incarnations of this worker. */
   readonly crashes: CrashHistory;
   readonly poison: PoisonEntries;
-  /** See `BootstrapOptions.unusable`. */
+  /** See `StateRecoveryOptions.unusable`. */
   readonly unusable: Set<ObjectId>;
   readonly metrics: WorkerMetrics;
   /** The worker as its own client. */

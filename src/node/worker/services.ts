@@ -79,10 +79,10 @@ export class Services {
   /** Refuses a proposal, has it wait for a service, or passes it to the driver. Synthetic load never reaches the state. */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
-    const { isFiller = false, evenIfFull } = proposal;
-    const refusal = (isFiller ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyFull(isFiller));
+    const { isSynthetic = false, evenIfFull } = proposal;
+    const refusal = (isSynthetic ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyFull(isSynthetic));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
-    else if (evenIfFull || isFiller) driver.propose(proposal);
+    else if (evenIfFull || isSynthetic) driver.propose(proposal);
     else this.#admission.propose(proposal);
   }
 
@@ -118,10 +118,10 @@ export class Services {
     await Promise.all(stopping);
   }
 
-  #whyFull(isFiller: boolean): ScriptoriumError | null {
+  #whyFull(isSynthetic: boolean): ScriptoriumError | null {
     const { driver, host } = this.#worker;
     const { memory } = host;
-    const refusal = isFull(memory) ? memoryFull(memory) : isFiller ? fillerRefusal(this.#snapshots.status) : null;
+    const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
     // A command must not wait here for the end of an election: if this worker wins it, it has no room.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
@@ -242,12 +242,15 @@ export class Services {
 /** Fewer failures in a row may be due to a server that has restarted. */
 const MAX_FAILURES = 3;
 
-/** Filler leaves the disks only when a snapshot covers it. So a leader that gets no snapshots takes none unasked. */
-function fillerRefusal({ logBytes, failures, lastError }: SnapshotsStatus): ScriptoriumError | null {
+/** Synthetic load leaves the disks only when a snapshot covers it. So a leader that gets no snapshots takes none unasked. */
+function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): ScriptoriumError | null {
   if (logBytes !== null && failures < MAX_FAILURES) return null;
   const why =
     logBytes === null
       ? 'this cluster takes no snapshots; give its state machine `snapshot` and `restore`, and leave `snapshotLogBytes` on'
       : `its snapshots fail (${lastError}); mend that first`;
-  return new ScriptoriumError('SNAPSHOT_REFUSED', `no filler was appended, as it would stay in the log: ${why}`);
+  return new ScriptoriumError(
+    'SNAPSHOT_REFUSED',
+    `no synthetic load was appended, as it would stay in the log: ${why}`,
+  );
 }

@@ -43,8 +43,8 @@ function limitOnCluster({ stages, result, load }: BenchReport, cluster: ClusterF
     [cluster.allows.networkMicros ?? 0, NETWORK],
     [typical('fsync'), { ...DISK, what: 'the disks' }],
     [typical('queue'), { ...QUEUE, what: 'the queue before the batches' }],
-    // No state machine sees filler: its time in this stage is a wait for a processor.
-    [load.workload === 'filler' ? 0 : typical('apply'), { ...STATE_MACHINE, what: "the state machine's thread" }],
+    // No state machine sees synthetic load: its time in this stage is a wait for a processor.
+    [load.workload === 'synthetic' ? 0 : typical('apply'), { ...STATE_MACHINE, what: "the state machine's thread" }],
   ];
   const [micros, limit] = parts.toSorted(([left], [right]) => right - left)[0]!;
   if (micros >= LARGE_PART * call)

@@ -94,7 +94,7 @@ const listOf = (details: readonly (string | null)[]): string => details.filter((
 
 const LOADS: Readonly<Record<WorkloadName, string>> = {
   append: 'that the state machine only counts',
-  filler: 'of filler, which no state machine sees',
+  synthetic: 'of synthetic load, which no state machine sees',
   set: 'as SET commands to the key-value store',
   kv: 'as SET by the Redis protocol',
   journal: 'appended to a log',

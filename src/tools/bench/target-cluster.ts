@@ -130,30 +130,30 @@ const startWorkerHere = (
 
 export interface JoinedCluster extends TargetCluster {
   readonly service: Client;
-  /** True if it takes no snapshots, and the user has accepted that filler stays in its log. */
-  readonly keepsFiller: boolean;
+  /** True if it takes no snapshots, and the user has accepted that synthetic load stays in its log. */
+  readonly keepsSyntheticLoad: boolean;
 }
 
 /**
  * Connects to a running cluster. For `set`, rejects with BAD_OPTION if its workers do not run the key-value store: another
  * state machine would misread the commands, and these would stay in its log. `tls`: the directory with the certificates, if
- * the cluster needs any. They are used until this process ends. For `filler`, rejects with BAD_OPTION if the cluster
+ * the cluster needs any. They are used until this process ends. For `synthetic`, rejects with BAD_OPTION if the cluster
  * takes no snapshots, unless `allowsGrowth`.
  */
 export async function joinCluster(
   contacts: Contacts,
   tls: string | undefined,
-  workload: 'set' | 'filler',
+  workload: 'set' | 'synthetic',
   allowsGrowth = false,
 ): Promise<JoinedCluster> {
   const { address: leading, status: leader } = await findLeader(contacts);
   if (workload === 'set' && leader.machine !== KEY_VALUE_STORE.name)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written; --workload filler suits every cluster`,
+      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written; --workload synthetic suits every cluster`,
     );
-  const keepsFiller = workload === 'filler' && leader.snapshots.logBytes === null;
-  if (keepsFiller && !allowsGrowth)
+  const keepsSyntheticLoad = workload === 'synthetic' && leader.snapshots.logBytes === null;
+  if (keepsSyntheticLoad && !allowsGrowth)
     throw new ScriptoriumError(
       'BAD_OPTION',
       'this cluster takes no snapshots, so the load would stay on its disks for ever: nothing was written; give --allow-log-growth to accept that',
@@ -165,7 +165,7 @@ export async function joinCluster(
   const client = await Client.connect({ workers, tls });
   return {
     service: client,
-    keepsFiller,
+    keepsSyntheticLoad,
     local: null,
     pids: [process.pid],
     transport: transportOf(leader),

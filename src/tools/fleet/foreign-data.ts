@@ -1,4 +1,4 @@
-/** Tells whether a key-value store holds what somebody would miss. Filler entries never reach the store. */
+/** Tells whether a key-value store holds what somebody would miss. Synthetic entries never reach the store. */
 
 import { decodeKeyPage, encodeKeysQuery } from '../../apps/kv/format.ts';
 import { Client } from '../../node/client/client.ts';

@@ -5,7 +5,7 @@ import { formatBytes } from '../../base/format.ts';
 import { type Fleet, filesOf } from './fleet.ts';
 import { type Host, outputOf, PROGRAM, type Progress } from './host.ts';
 import { type HostFacts, markerOf } from './probe.ts';
-import { packedNode, type Release } from './release.ts';
+import { compressedNode, type Release } from './release.ts';
 import { putFile, putLink, sh } from './shell.ts';
 import { scriptOf, unitNameOf, unitOf, unitPathOf } from './supervision.ts';
 
@@ -36,7 +36,7 @@ async function provideNode(host: Host, { node }: HostFacts, progress: Progress):
   if (node !== null) return node.path;
   const path = host.path(`node-${process.versions.node}`);
   if (await isThere(host, path)) return path;
-  const input = await packedNode();
+  const input = await compressedNode();
   progress(host, `bringing Node ${process.versions.node} (${formatBytes(input.length)})`);
   const script = sh`new=${path}.$$.new; gzip -dc > "$new"; chmod 700 "$new"; mv -f "$new" ${path}`;
   await host.must('store Node', script, { input, timeoutMillis: null });
@@ -48,7 +48,7 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
   const path = host.path('releases', release.name);
   if (!(await isThere(host, path))) {
     const node = await provideNode(host, facts, progress);
-    const input = await release.packed();
+    const input = await release.compressed();
     progress(host, `bringing scriptorium ${release.name} (${formatBytes(input.length)})`);
     const script = sh`new=${path}.$$.new; mkdir -p "$new"; tar -xzof - -C "$new"; ln -s ${node} "$new/node"`;
     const publish = sh`mv "$new" ${path}`;

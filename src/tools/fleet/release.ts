@@ -107,18 +107,18 @@ function layOutDependencies(): ReadonlyMap<string, string> {
 }
 
 /** Compresses at the first call. The fastest level: the higher ones take longer than they save on most links. */
-function packedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
-  let packed: Promise<Buffer> | null = null;
-  return () => (packed ??= promisify(gzip)(bytes(), { level: 1 }));
+function compressedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
+  let compressed: Promise<Buffer> | null = null;
+  return () => (compressed ??= promisify(gzip)(bytes(), { level: 1 }));
 }
 
-export const packedNode = packedOnce(() => readFileSync(process.execPath));
+export const compressedNode = compressedOnce(() => readFileSync(process.execPath));
 
 export interface Release {
   /** The version, and a hash of all files. */
   readonly name: string;
   /** The release as a `.tar.gz` file. */
-  packed(): Promise<Buffer>;
+  compressed(): Promise<Buffer>;
 }
 
 /** Returns a function that makes the release for a system, once. `home` may hold `settings.toml`. */
@@ -133,7 +133,7 @@ export function releasesFor(home: string): (system: string) => Release {
       { path: 'settings.toml', content: existsSync(settings) ? readFileSync(settings) : new Uint8Array() },
     ]);
     const hash = createHash('sha256').update(archive).digest('hex').slice(0, 12);
-    return { name: `${VERSION}-${hash}`, packed: packedOnce(() => archive) };
+    return { name: `${VERSION}-${hash}`, compressed: compressedOnce(() => archive) };
   };
   return (system) => made.get(system) ?? made.set(system, make(system)).get(system)!;
 }

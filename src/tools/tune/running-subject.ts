@@ -1,4 +1,4 @@
-/** Tunes a cluster that somebody else runs: the load is filler entries, and settings are changed only under a lease. */
+/** Tunes a cluster that somebody else runs: the load is synthetic entries, and settings are changed only under a lease. */
 
 import { allEnded } from '../../base/all-ended.ts';
 import { membersOf } from '../../core/quorum.ts';
@@ -7,7 +7,7 @@ import { askEach, scribesAmong, workerIn } from '../../net/rpc/status-queries.ts
 import type { Access } from '../../net/security.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { type HostProfileOptions, hostProfiler } from '../bench/hosts/profile.ts';
-import { fillerTarget } from '../bench/subjects/filler.ts';
+import { syntheticTarget } from '../bench/subjects/synthetic.ts';
 import { joinCluster } from '../bench/target-cluster.ts';
 import { JOURNAL_SETTINGS, ownerOf, type Setting, type Subject, WORKER_SETTINGS } from './subject.ts';
 
@@ -89,7 +89,7 @@ export async function runningSubject(options: RunningOptions): Promise<Subject> 
     },
     contacts,
   );
-  const cluster = await joinCluster(contacts, tls, 'filler', options.allowLogGrowth);
+  const cluster = await joinCluster(contacts, tls, 'synthetic', options.allowLogGrowth);
   try {
     for (const setting of [WORKER_SETTINGS.at(-1)!, JOURNAL_SETTINGS.at(-1)!, null]) await overrides.set(setting);
   } catch (error) {
@@ -103,7 +103,7 @@ export async function runningSubject(options: RunningOptions): Promise<Subject> 
     hostProfile: hostProfiler(contacts, options),
     async prepare({ batch }, setting) {
       await overrides.set(setting);
-      return fillerTarget(cluster, { batch, valueBytes, entropy: 1 });
+      return syntheticTarget(cluster, { batch, valueBytes, entropy: 1 });
     },
     close: () => overrides.close().finally(() => cluster.close()),
   };

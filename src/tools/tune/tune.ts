@@ -285,7 +285,7 @@ class Tuning {
       return limitOfStep(
         await measureTarget(subject.system, target, {
           ...options,
-          ...(hostProfile && { hostProfile, workload: 'filler' }),
+          ...(hostProfile && { hostProfile, workload: 'synthetic' }),
           seconds: window,
         }),
       );

@@ -13,8 +13,8 @@ const NOISY_SPREAD = 0.1;
 const WITHOUT_SNAPSHOTS =
   'The load was appends: its state machine only counted, and no snapshots were taken. A lasting load shares the processors with both: bench shows what snapshots cost.';
 
-const WITH_FILLER =
-  'The load was filler entries, which no state machine sees: yours adds its own time. The defaults here are the settings that the servers were started with, and they have them again.';
+const WITH_SYNTHETIC_LOAD =
+  'The load was synthetic entries, which no state machine sees: yours adds its own time. The defaults here are the settings that the servers were started with, and they have them again.';
 
 const NAMES = {
   cluster: { unit: 'command', owner: 'a worker' },
@@ -140,7 +140,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
     defaultsInWords(report),
-    ...(report.subject === 'cluster' ? [report.cluster === undefined ? WITHOUT_SNAPSHOTS : WITH_FILLER] : []),
+    ...(report.subject === 'cluster' ? [report.cluster === undefined ? WITHOUT_SNAPSHOTS : WITH_SYNTHETIC_LOAD] : []),
     ...diskInWords(report),
   ];
 }

@@ -43,7 +43,15 @@ test('N09: a scribe only looks, a client also writes, and only admins and worker
   assert.equal(allowed('status'), 'scribe,worker,client,admin');
   for (const kind of ['propose', 'query', 'watchWorkers', 'relay'] as const)
     assert.equal(allowed(kind), 'worker,client,admin');
-  for (const kind of ['changeMembers', 'skip', 'swap', 'takeSnapshot', 'fill', 'override', 'probeDisk'] as const)
+  for (const kind of [
+    'changeMembers',
+    'skip',
+    'swap',
+    'takeSnapshot',
+    'proposeSynthetic',
+    'override',
+    'probeDisk',
+  ] as const)
     assert.equal(allowed(kind), 'worker,admin');
 });
 

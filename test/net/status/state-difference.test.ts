@@ -7,10 +7,10 @@ const worker = (workerId: string, digests: Readonly<Record<number, string>>) => 
   digests: Object.entries(digests).map(([index, digest]) => ({ index: Number(index), digest })),
 });
 
-test('M14: only digests after the same entry are compared, and the smaller group is named last', () => {
+test('M14: only digests after the same entry are compared, and the smaller side is named last', () => {
   const same = [worker('w1', { 5: 'a', 9: 'b' }), worker('w2', { 9: 'b', 12: 'c' }), worker('w3', {})];
   assert.equal(findDifference(same), null);
   const difference = findDifference([worker('w4', { 5: 'a', 9: 'x' }), ...same]);
-  assert.deepEqual(difference, { index: 9, groups: [['w1', 'w2'], ['w4']] });
+  assert.deepEqual(difference, { index: 9, sides: [['w1', 'w2'], ['w4']] });
   assert.match(describeDifference(difference!), /^after entry 9, .*: one on w1 and w2, one on w4$/);
 });

@@ -114,7 +114,7 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
     const isNoop = random.integer(0, 40) === 0;
     const batch = isNoop
       ? encodeNoopBatch(place)
-      : encodeBatch({ ...place, kind: body.length % 2 === 0 ? 'filler' : 'command', count: body.length, body });
+      : encodeBatch({ ...place, kind: body.length % 2 === 0 ? 'synthetic' : 'command', count: body.length, body });
     firstIndex = lastIndex(batch) + 1;
     return batch;
   });
@@ -190,10 +190,10 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
   assert.ok(term > 10, `only ${term} terms`);
 });
 
-test('the fast path takes filler, so that a benchmark measures the way of commands', () => {
+test('the fast path takes synthetic load, so that a benchmark measures the way of commands', () => {
   const { incarnation } = WORKERS[0]!.peer.identity;
   const body = [encodeEntry(new Uint8Array(3)), encodeEntry(new Uint8Array(5))];
-  const batches = [encodeBatch({ kind: 'filler', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
+  const batches = [encodeBatch({ kind: 'synthetic', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
   const rest = { commit: 7, round: 0, echo: false, leaseMillis: 0, leaderTimeoutMillis: 0 };
   const frame = encodeMessage({ kind: 'append', term: 2, incarnation, prev: { index: 7, term: 2 }, batches, ...rest });
   assert.ok(new FastPathFrames(2, incarnation).read(frame, 7));

@@ -138,12 +138,13 @@ test('what is proposed again while it is refused waits for the next leader, and 
   assert.deepEqual(codes(again), [10]);
 });
 
-test('commands pass filler that waits, and neither its place in the queue nor on the way is taken by filler', () => {
+test('commands pass synthetic load that waits, and neither its place in the queue nor on the way is taken by synthetic load', () => {
   const proposals = new Proposals({ ...LIMITS, maxBatchesInFlight: 1, maxQueuedBytes: 4 * SMALL.bytes });
   const settled: Settlement[] = [];
-  const fill = (): void => proposals.add({ ...SMALL, isFiller: true, settle: (one) => void settled.push(one) }, CLOCK);
+  const fill = (): void =>
+    proposals.add({ ...SMALL, isSynthetic: true, settle: (one) => void settled.push(one) }, CLOCK);
   fill();
-  assert.equal(seal(proposals, 3, 10).kind, 'filler');
+  assert.equal(seal(proposals, 3, 10).kind, 'synthetic');
   for (let count = 0; count < 3; count++) fill();
   assert.ok(proposals.hasSpaceForCommand);
   propose(proposals, settled);
@@ -152,7 +153,7 @@ test('commands pass filler that waits, and neither its place in the queue nor on
   const batches = [seal(proposals, 3, 11), seal(proposals, 3, 13)];
   assert.deepEqual(
     batches.map(({ kind, count }) => `${count} ${kind}`),
-    ['2 command', '2 filler'],
+    ['2 command', '2 synthetic'],
   );
   assert.ok(!proposals.hasSpaceForCommand);
 });

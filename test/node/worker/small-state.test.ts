@@ -32,12 +32,12 @@ describe('the snapshot of a small state under a heavy load', () => {
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 
-  it('is taken under filler without rebuilding, but only once the last command is in a proven one', async (context) => {
+  it('is taken under synthetic load without rebuilding, but only once the last command is in a proven one', async (context) => {
     const { worker, stored, startWorker } = await leaderWithOneSeat(context, {});
     const client = await Client.connect({ workers: [worker.address], responseTimeoutMillis: 60_000 });
     context.after(() => client.close());
-    const filler = Buffer.alloc(MIB / 2);
-    while (!stored.includes(false)) await client.fill(filler, { deadlineMillis: 600_000 });
+    const entry = Buffer.alloc(MIB / 2);
+    while (!stored.includes(false)) await client.proposeSynthetic(entry, { deadlineMillis: 600_000 });
     assert.equal(stored[0], true);
     await worker.stop();
     assert.equal(await ask(await startWorker(), '1A'), 'true');

@@ -24,11 +24,11 @@ const quiet =
     clients,
     faults: new Map(),
     network: NETWORK,
-    disk: { fromMillis: 0.1, toMillis: 0.5, maxGroup: 100 },
+    disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
     applyMillis: 0.5,
     clockDrift: 0,
     stragglers: false,
-    fillers: 0,
+    syntheticEntries: 0,
     thinkMillis: 15,
     worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...timeouts },
   });

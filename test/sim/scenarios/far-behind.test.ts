@@ -22,7 +22,7 @@ const ONE_AT_A_TIME = {
 const LATENCY_MILLIS = 20;
 /** So that reads count and nothing else: the machine applies at once, and the leader's window is too small to help. */
 const adapt = calm(
-  { workers: 2, clients: 6, thinkMillis: 1, applyMillis: 0.05, fillers: 3 },
+  { workers: 2, clients: 6, thinkMillis: 1, applyMillis: 0.05, syntheticEntries: 3 },
   {
     windowBytes: 1,
     maxAppendBytes: 2000,

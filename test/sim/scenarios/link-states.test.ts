@@ -23,11 +23,11 @@ const adapt = (plan: Plan): Plan => ({
   clients: 0,
   faults: new Map(),
   network: { fromMillis: 0.1, toMillis: 1 },
-  disk: { fromMillis: 0.1, toMillis: 1, maxGroup: 100 },
+  disk: { fromMillis: 0.1, toMillis: 1, maxWritesPerSync: 100 },
   applyMillis: 0.5,
   clockDrift: 0,
   stragglers: false,
-  fillers: 0,
+  syntheticEntries: 0,
   worker: { ...plan.worker, electionTimeoutMaxMillis: 300, maxFedLearners: 64, maxUnappliedBytes: 1 << 20 },
 });
 

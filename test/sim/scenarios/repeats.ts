@@ -8,7 +8,7 @@ import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts
 import type { Random } from '../../../src/tools/stress/random.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
-import { FILLER, NUMBERED } from '../log-tree.ts';
+import { NUMBERED, SYNTHETIC } from '../log-tree.ts';
 import { demandAnswer, encodeNumber } from '../machine-thread.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -74,7 +74,7 @@ export class Repeats {
       const session = new Session(index, key, 0);
       for (let caller = 0; caller < AT_ONCE; caller++) this.#call(session);
     };
-    this.#start({ command: FILLER, header, toLose: 0, first: null, done: opened });
+    this.#start({ command: SYNTHETIC, header, toLose: 0, first: null, done: opened });
   }
 
   #call(session: Session): void {
@@ -118,7 +118,7 @@ export class Repeats {
     const [result] = decodeResults(settlement.results, 1);
     demand(result?.isExpired !== true, 'session-forgotten', () => `call ${call.command}`);
     const index = result?.repeatedFrom ?? settlement.firstIndex;
-    if (result !== undefined && call.command !== FILLER) demandAnswer(index, encodeNumber(index), result);
+    if (result !== undefined && call.command !== SYNTHETIC) demandAnswer(index, encodeNumber(index), result);
     const answer = { index, results: Buffer.from(result?.bytes ?? []).toString('hex') };
     const { first } = call;
     const isSame = first === null || (first.index === index && first.results === answer.results);

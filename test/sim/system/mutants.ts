@@ -147,7 +147,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'apps/logs/server/tiers/draft.js',
+        file: 'apps/logs/server/tiers/pack-builder.js',
         find: 'await this.#host.packs.write(pack, bytes);',
         replace: 'this.#host.packs.write(pack, bytes).catch(() => {});',
       },

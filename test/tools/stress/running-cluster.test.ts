@@ -31,7 +31,7 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     const load = ['--outstanding', '4', '--seconds', '1', '--warmup-seconds', '0'];
     const measured = await operate(cluster, 'bench', ...load);
     assert.match(measured, /^syncs, bytes /m, 'the scribes were asked too');
-    assert.match(measured, /^Records of 256 bytes of filler/);
+    assert.match(measured, /^Records of 256 bytes of synthetic load/);
     assert.match(measured, /\(leads\).* MB\/s +same host$/m, 'the disk was measured');
     assert.match(measured, /^stages, p50 .*\n4 at once /m);
     assert.match(measured, /^limit +4 at once: (?!the network)/m);

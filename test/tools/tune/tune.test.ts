@@ -16,7 +16,7 @@ function point(outstanding: number, batch: number, throughput: number, millis: n
 }
 
 const SINGLE = [point(1, 1, 1000, 1), point(8, 1, 7000, 1.2), point(64, 1, 39_000, 2), point(128, 1, 40_000, 4)];
-const GROUPED = [point(8, 64, 100_000, 6), point(16, 64, 104_000, 12), point(32, 64, 105_000, 24)];
+const BATCHED = [point(8, 64, 100_000, 6), point(16, 64, 104_000, 12), point(32, 64, 105_000, 24)];
 
 describe('tune', () => {
   test('reads what to tune for', () => {
@@ -29,30 +29,30 @@ describe('tune', () => {
 
   test('chooses the fewest commands in flight that reach 95 % of the best throughput', () => {
     assert.equal(chooseLoad(SINGLE, null)?.point, SINGLE[2]);
-    const choice = chooseLoad([...SINGLE, ...GROUPED], null);
-    assert.deepEqual([choice?.point, choice?.best, choice?.isKept], [GROUPED[0], GROUPED[2], true]);
+    const choice = chooseLoad([...SINGLE, ...BATCHED], null);
+    assert.deepEqual([choice?.point, choice?.best, choice?.isKept], [BATCHED[0], BATCHED[2], true]);
     assert.equal(chooseLoad([], null), null);
   });
 
   test('chooses the most throughput that keeps a latency, or says that none does', () => {
-    const choose = (text: string) => chooseLoad([...SINGLE, ...GROUPED], parseGoal(text) as Goal);
+    const choose = (text: string) => chooseLoad([...SINGLE, ...BATCHED], parseGoal(text) as Goal);
     assert.equal(choose('p99<3ms')?.point, SINGLE[2]);
     assert.equal(choose('p50<3ms')?.point, SINGLE[2]);
-    assert.equal(choose('p50<4ms')?.point, GROUPED[0]);
+    assert.equal(choose('p50<4ms')?.point, BATCHED[0]);
     assert.deepEqual([choose('p99<1ms')?.point, choose('p99<1ms')?.isKept], [SINGLE[0], false]);
     assert.equal(keeps(parseGoal('p99<1ms') as Goal, SINGLE[0]!.latencyMicros), false);
   });
 
   test('measures again what may turn out to be the best', () => {
-    assert.deepEqual(contendersOf([...SINGLE, ...GROUPED], null), GROUPED);
+    assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], null), BATCHED);
     // A load that just misses the latency may keep it the next time; one with half the throughput cannot win.
-    assert.deepEqual(contendersOf([...SINGLE, ...GROUPED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
+    assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
     assert.deepEqual(contendersOf(SINGLE, parseGoal('p99<0.1ms') as Goal), [SINGLE[0]]);
     assert.deepEqual(contendersOf([], null), []);
   });
 
   test('measures loads far beyond the best one of their row only once', () => {
-    const all = [...SINGLE, ...GROUPED];
+    const all = [...SINGLE, ...BATCHED];
     assert.deepEqual(
       [64, 256, 512].map((outstanding) => isFarBeyond({ outstanding, batch: 1 }, all)),
       [false, false, true],
@@ -62,7 +62,7 @@ describe('tune', () => {
 
   test('shows only loads that no other beats in both throughput and latency', () => {
     const beaten = point(4096, 1, 90_000, 50);
-    assert.deepEqual(frontierOf([beaten, ...GROUPED, ...SINGLE], 'p99'), [...SINGLE, ...GROUPED]);
+    assert.deepEqual(frontierOf([beaten, ...BATCHED, ...SINGLE], 'p99'), [...SINGLE, ...BATCHED]);
   });
 
   test('tries only loads that fit into the memory of a worker', () => {

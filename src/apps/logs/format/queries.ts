@@ -148,10 +148,10 @@ export function decodeCatalog(answer: Uint8Array): Catalog & { readonly live: re
 }
 
 /** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
-const MARK = struct({ feed: u64, sequence: u64 });
+const MARK = struct({ notifier: u64, sequence: u64 });
 export type Mark = codec.ValueOf<typeof MARK>;
 /** A mark that no worker knows. */
-export const NO_MARK: Mark = { feed: 0, sequence: 0 };
+export const NO_MARK: Mark = { notifier: 0, sequence: 0 };
 
 /** Asks for the names of logs that have changed. A worker answers it itself, since it is no part of the state. */
 export const CHANGES_QUERY = tagged(

@@ -13,7 +13,7 @@ import {
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { CHANGES_QUERY, decodeCatalog, decodeRead, encodeCatalogQuery, QUERY } from '../format/queries.ts';
 import { DUE, DUE_QUERY, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
-import { ChangeFeed } from './change-feed.ts';
+import { ChangeNotifier } from './change-notifier.ts';
 import { groupSummary } from './group-summary.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
@@ -39,7 +39,7 @@ export class LogServer implements Service {
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
   readonly #summary: LogSummary;
-  readonly #feed: ChangeFeed;
+  readonly #notifier: ChangeNotifier;
   #isSweepPlanned = false;
 
   constructor(host: LogHost, clock: Clock = systemClock) {
@@ -50,7 +50,7 @@ export class LogServer implements Service {
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
     this.#summary = new LogSummary(host.readApplied, [groupSummary(host.readApplied), () => storageFigures(host)]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
-    this.#feed = new ChangeFeed(host, this.#waiters);
+    this.#notifier = new ChangeNotifier(host, this.#waiters);
   }
 
   status(): ServiceStatus {
@@ -78,7 +78,7 @@ export class LogServer implements Service {
       case GROUP_QUERY.offer:
         return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
       case QUERY.changes:
-        return this.#feed.read(CHANGES_QUERY.decode(query), caller);
+        return this.#notifier.read(CHANGES_QUERY.decode(query), caller);
       default:
         return null;
     }
@@ -91,12 +91,12 @@ export class LogServer implements Service {
     this.#evictor.changed();
     this.#summary.applied(names);
     this.#planSweep();
-    if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#feed.isIdle) return;
+    if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#notifier.isIdle) return;
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
       this.#waiters.changed(log);
       this.#consumers.changed(log);
-      this.#feed.changed(log);
+      this.#notifier.changed(log);
     }
   }
 

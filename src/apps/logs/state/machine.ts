@@ -6,7 +6,7 @@ import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import { CATALOG, LIST_QUERY, LOG_STATUS, QUERY, SIZES, SIZES_QUERY, STATUS_QUERY } from '../format/queries.ts';
 import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
-import { survey } from './survey.ts';
+import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
 import { pageOf } from './tiers/page.ts';
 import { plan } from './tiers/planner.ts';
@@ -40,7 +40,7 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
     case QUERY.list:
       return list(table, LIST_QUERY.decode(query));
     case QUERY.sizes:
-      return SIZES.encode(survey(table, SIZES_QUERY.decode(query)));
+      return SIZES.encode(measureLogs(table, SIZES_QUERY.decode(query)));
     case STREAM_QUERY.describe:
       return DESCRIPTION.encode(table.streams.describe(DESCRIBE_QUERY.decode(query)));
     case STREAM_QUERY.due:

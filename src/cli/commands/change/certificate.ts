@@ -20,7 +20,7 @@ import {
   isDue,
   renew,
 } from '../../../ops/operator/pki/certificates.ts';
-import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
+import { type Command, defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { certificateDays } from '../../options/certificate-days.ts';
 import {
@@ -36,7 +36,7 @@ import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
-const group: CommandGroup = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
+const parent: ParentCommand = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
 
 /** An authority should be replaced when it has less than this left. */
 const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
@@ -68,7 +68,7 @@ export function describeCertified(made: readonly string[], authority: string): v
 }
 
 const initCertificates = defineCommand({
-  group,
+  parent,
   name: 'init',
   summary: 'make an authority, and certificates for the scribes and the operator, for a running cluster without',
   examples: ['--cluster data/cluster.json'],
@@ -110,7 +110,7 @@ async function assertAllHaveTls(cluster: string, { directory }: Authority): Prom
 }
 
 const requireCertificates = defineCommand({
-  group,
+  parent,
   name: 'require',
   summary: 'accept no more connections without certificates, once all servers and clients have some',
   examples: ['--cluster data/cluster.json'],
@@ -140,7 +140,7 @@ const EXAMPLE_NAMES = { scribe: 'd', worker: 'w1', client: 'app', admin: 'alice'
 
 const makeCertificate = (role: CertifiedRole): Command =>
   defineCommand({
-    group,
+    parent,
     name: role,
     summary: SUMMARIES[role],
     examples: [`${EXAMPLE_NAMES[role]} --cluster data/cluster.json`],
@@ -180,7 +180,7 @@ const stateOf = ({ isRevoked, hasEnded, isCurrent, certificate }: IssuedCertific
 };
 
 const listCertificates = defineCommand({
-  group,
+  parent,
   name: 'list',
   summary: 'show the newest certificate of each holder, and when it ends',
   examples: ['--cluster data/cluster.json'],
@@ -203,7 +203,7 @@ const listCertificates = defineCommand({
 });
 
 const renewCertificates = defineCommand({
-  group,
+  parent,
   name: 'renew',
   summary: 'renew the certificates beside the cluster file that have a third of their life left; for a timer',
   examples: ['--cluster data/cluster.json'],
@@ -234,7 +234,7 @@ const renewCertificates = defineCommand({
 });
 
 const revokeCertificates = defineCommand({
-  group,
+  parent,
   name: 'revoke',
   summary: 'withdraw all certificates that somebody has',
   examples: ['client/app --cluster data/cluster.json'],
@@ -262,7 +262,7 @@ const revokeCertificates = defineCommand({
 });
 
 const replaceAuthority = defineCommand({
-  group,
+  parent,
   name: 'replace-ca',
   summary: 'make a new authority beside the present one; --finish removes the former',
   examples: ['--cluster data/cluster.json'],
@@ -290,9 +290,9 @@ const replaceAuthority = defineCommand({
 });
 
 /** `certificate from-secret`: a certificate and a cluster file for a cluster that runs with `--peers`. */
-const fromSecret = (group: CommandGroup): Command =>
+const fromSecret = (parent: ParentCommand): Command =>
   defineCommand({
-    group,
+    parent,
     name: 'from-secret',
     summary: 'make or renew a certificate, and a cluster file, for a cluster that runs with --peers',
     examples: ['app --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file secret --out-dir app'],
@@ -343,7 +343,7 @@ export const CERTIFICATE_COMMANDS: readonly Command[] = [
   initCertificates,
   requireCertificates,
   ...(['scribe', 'worker', 'client', 'admin'] as const).map(makeCertificate),
-  fromSecret(group),
+  fromSecret(parent),
   listCertificates,
   renewCertificates,
   revokeCertificates,

@@ -20,7 +20,7 @@ import {
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
-import { type CommandGroup, defineCommand } from '../../command.ts';
+import { defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import {
   address,
@@ -37,7 +37,7 @@ import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
 import { json, readContacts, tls, workers } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
-const group: CommandGroup = { name: 'members', summary: 'list or change the scribes of a running cluster' };
+const parent: ParentCommand = { name: 'members', summary: 'list or change the scribes of a running cluster' };
 
 const whom = {
   cluster: filePath({
@@ -172,7 +172,7 @@ async function member(where: string, access: Access, configuration: IndexedConfi
 }
 
 const listMembers = defineCommand({
-  group,
+  parent,
   name: 'list',
   summary: 'show the scribes by the word of the leader, and what each of them says',
   examples: ['--cluster data/cluster.json'],
@@ -185,7 +185,7 @@ const listMembers = defineCommand({
 });
 
 const addMember = defineCommand({
-  group,
+  parent,
   name: 'add',
   summary: 'let one more scribe in',
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
@@ -211,7 +211,7 @@ const addMember = defineCommand({
 });
 
 const removeMember = defineCommand({
-  group,
+  parent,
   name: 'remove',
   summary: 'take a scribe out, or call off that one joins',
   examples: ['--cluster data/cluster.json --id c'],
@@ -236,7 +236,7 @@ const removeMember = defineCommand({
 });
 
 const replaceMember = defineCommand({
-  group,
+  parent,
   name: 'replace',
   summary: "let a blank disk take a scribe's place",
   examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
@@ -267,7 +267,7 @@ const replaceMember = defineCommand({
 });
 
 const moveMembers = defineCommand({
-  group,
+  parent,
   name: 'moved',
   summary: 'say where scribes are now, one or all of them',
   examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
@@ -297,7 +297,7 @@ const moveMembers = defineCommand({
 });
 
 const setQuorums = defineCommand({
-  group,
+  parent,
   name: 'quorums',
   summary: 'say how many scribes commit and how many elect, or let majorities decide',
   examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],

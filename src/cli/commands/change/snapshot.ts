@@ -3,17 +3,17 @@
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { scribeIn } from '../../../net/rpc/status-queries.ts';
 import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
-import { type CommandGroup, defineCommand } from '../../command.ts';
+import { defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, print, printJson } from '../../output.ts';
 import { packProgress } from '../../pack-progress.ts';
 
-const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
+const parent: ParentCommand = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 
 const takeSnapshotCommand = defineCommand({
-  group,
+  parent,
   name: 'take',
   summary: 'have a worker take a snapshot now',
   examples: ['--cluster data/cluster.json'],
@@ -35,7 +35,7 @@ const takeSnapshotCommand = defineCommand({
 });
 
 const listSnapshots = defineCommand({
-  group,
+  parent,
   name: 'list',
   summary: 'show the newest snapshot on each scribe',
   examples: ['--cluster data/cluster.json'],
@@ -59,7 +59,7 @@ const listSnapshots = defineCommand({
 });
 
 const exportSnapshotCommand = defineCommand({
-  group,
+  parent,
   name: 'export',
   summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
   examples: ['--cluster data/cluster.json --out backup.snapshot'],

@@ -82,7 +82,7 @@ function diskRow({ before, after }: Comparison, steps: readonly Comparison['befo
 }
 
 export const benchCompare = defineCommand({
-  group: BENCH,
+  parent: BENCH,
   name: 'compare',
   summary: 'compare two reports, and tell change from chance',
   examples: ["before.json after.json --fail-if 'p99>+10%'"],

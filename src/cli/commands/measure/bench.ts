@@ -16,11 +16,11 @@ import { failedCalls, type WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
 import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
-import { fillerSubject } from '../../../tools/bench/subjects/filler.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
+import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
@@ -50,9 +50,9 @@ import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './lo
 const options = {
   workload: choice({
     description:
-      'append: commands that are only counted; filler: entries that no state machine sees; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but filler for a running cluster, and set with --against.',
+      'append: commands that are only counted; synthetic: entries that no state machine sees; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but synthetic load for a running cluster, and set with --against.',
     defaultValue: 'auto',
-    choices: ['auto', 'append', 'filler', 'set', 'kv', 'journal'],
+    choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal'],
   }),
   cluster: filePath({
     description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
@@ -154,7 +154,7 @@ const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !
 function workloadOf(settings: BenchSettings): WorkloadName {
   if (settings.workload !== 'auto') return settings.workload;
   if (settings.against.length > 0) return 'set';
-  return namesCluster(settings) ? 'filler' : 'append';
+  return namesCluster(settings) ? 'synthetic' : 'append';
 }
 
 /** Whether the load runs on a system of somebody else. */
@@ -187,13 +187,13 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     const cluster = await joinCluster(
       contacts,
       certificates,
-      workload === 'filler' ? workload : 'set',
+      workload === 'synthetic' ? workload : 'set',
       settings.allowLogGrowth,
     );
     const profileHosts = hostProfiler(contacts, context);
-    if (workload === 'filler') {
-      note('writing filler entries: no state machine sees them, and they stay in the log until its next snapshot');
-      return { ...fillerSubject(cluster), profileHosts };
+    if (workload === 'synthetic') {
+      note('writing synthetic entries: no state machine sees them, and they stay in the log until its next snapshot');
+      return { ...syntheticSubject(cluster), profileHosts };
     }
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
     return { ...appendSubject({ cluster, mode: 'running cluster', prefix, verify }), profileHosts };
@@ -242,9 +242,9 @@ async function check(settings: BenchSettings): Promise<void> {
   const isRunning = namesCluster(settings);
   const flag = settings.cluster === undefined ? '--workers' : '--cluster';
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
-  if (isRunning && workload !== 'set' && workload !== 'filler')
-    throw badOption(`${flag} goes with --workload filler or set${workload === 'kv' ? '; for kv give --redis' : ''}`);
-  if (workload === 'filler' && !isRunning) throw badOption('--workload filler goes with --cluster');
+  if (isRunning && workload !== 'set' && workload !== 'synthetic')
+    throw badOption(`${flag} goes with --workload synthetic or set${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic goes with --cluster');
   if (settings.reader && (workload === 'kv' || isRunning))
     throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
   if (verify === 'always' && isRunning)

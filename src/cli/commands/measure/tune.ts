@@ -182,7 +182,7 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
     note(
       settings.cluster === undefined
         ? `tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`
-        : `tune: keeps the cluster busy with filler entries for about ${seconds} s; its settings come back however this ends`,
+        : `tune: keeps the cluster busy with synthetic entries for about ${seconds} s; its settings come back however this ends`,
     );
     const onFailure = (error: unknown): number => failures.push(error);
     const report = await findBest({ subject, goal, valueBytes, seconds, signal, onProgress, onFailure });

@@ -8,14 +8,14 @@ import { statesOn, workersOf } from '../../../tools/fleet/health.ts';
 import { type Host, onEach, outputOf, type Progress } from '../../../tools/fleet/host.ts';
 import { DEFAULT_PORT, fleetUp } from '../../../tools/fleet/up.ts';
 import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
-import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
+import { type Command, defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
 
-const group: CommandGroup = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
+const parent: ParentCommand = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
 
 const sshNames = list({
   placeholder: 'host',
@@ -41,7 +41,7 @@ async function openFormed(clusterFile: string): Promise<Fleet> {
 }
 
 const up = defineCommand({
-  group,
+  parent,
   name: 'up',
   summary: 'install and start a scribe and a worker on each host; again: start what is stopped',
   examples: ['--ssh vm1,vm2,vm3 --dir /mnt/nvme'],
@@ -96,7 +96,7 @@ async function rowsOf(fleet: Fleet, host: Host): Promise<(string | number)[][]> 
 }
 
 const status = defineCommand({
-  group,
+  parent,
   name: 'status',
   summary: 'show the processes on each host, and the status of the cluster as a host sees it',
   examples: ['--cluster fleet/cluster.json'],
@@ -120,7 +120,7 @@ const status = defineCommand({
 });
 
 const logs = defineCommand({
-  group,
+  parent,
   name: 'logs',
   summary: 'print what the servers have logged',
   examples: ['--id w1 --follow'],
@@ -150,7 +150,7 @@ const logs = defineCommand({
 });
 
 const upgrade = defineCommand({
-  group,
+  parent,
   name: 'upgrade',
   summary: 'restart one server after the other with this package and settings.toml, while the cluster is healthy',
   examples: ['--cluster fleet/cluster.json'],
@@ -163,7 +163,7 @@ const upgrade = defineCommand({
 });
 
 const down = defineCommand({
-  group,
+  parent,
   name: 'down',
   summary: 'stop the servers, and remove all that `fleet up` made',
   examples: ['--cluster fleet/cluster.json'],

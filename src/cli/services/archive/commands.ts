@@ -17,7 +17,7 @@ import {
   newestConfiguration,
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
-import { type CommandGroup, defineCommand } from '../../command.ts';
+import { defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, url } from '../../options/options.ts';
 import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
@@ -25,7 +25,7 @@ import { formatCount, note, print, printable, printJson } from '../../output.ts'
 import { stepProgress } from '../../step-progress.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
 
-const ARCHIVE_GROUP: CommandGroup = {
+const ARCHIVE_PARENT: ParentCommand = {
   name: 'archive',
   summary: 'keep the history outside the cluster, and check it',
 };
@@ -56,7 +56,7 @@ async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus):
 }
 
 const set = defineCommand({
-  group: ARCHIVE_GROUP,
+  parent: ARCHIVE_PARENT,
   name: 'set',
   summary: 'archive to this URL from now on, or change its days; exit 5 if the leader cannot write there',
   examples: ['s3://backups/orders --cluster data/cluster.json --archive-days 30'],
@@ -88,7 +88,7 @@ const set = defineCommand({
 });
 
 const off = defineCommand({
-  group: ARCHIVE_GROUP,
+  parent: ARCHIVE_PARENT,
   name: 'off',
   summary: 'stop archiving; what is in the store stays there',
   examples: ['--cluster data/cluster.json'],
@@ -105,7 +105,7 @@ const off = defineCommand({
 });
 
 const key = defineCommand({
-  group: ARCHIVE_GROUP,
+  parent: ARCHIVE_PARENT,
   name: 'key',
   summary: 'write a new key for --archive-key into a new file',
   examples: ['archive.key'],
@@ -145,7 +145,7 @@ function describe({ url, isWhole, spans, holes, faults, checked }: Verified): st
 }
 
 const verify = defineCommand({
-  group: ARCHIVE_GROUP,
+  parent: ARCHIVE_PARENT,
   name: 'verify',
   summary: 'read all of an archive, and show what can be restored; exit 5 for a hole or damage',
   examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],

@@ -6,7 +6,7 @@ import { NAME } from '../../../apps/logs/format/operations.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { type CommandGroup, defineCommand } from '../../command.ts';
+import { defineCommand, type ParentCommand } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, integer, text, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
@@ -16,7 +16,7 @@ import { printAll } from './print-all.ts';
 import { withLogs } from './reach-logs.ts';
 import { encodeRecord, FORMATS, type Format } from './record-formats.ts';
 
-const group: CommandGroup = { name: 'log', summary: 'append to named logs, read, follow, list or trim them' };
+const parent: ParentCommand = { name: 'log', summary: 'append to named logs, read, follow, list or trim them' };
 
 const logName = text({
   placeholder: 'name',
@@ -61,7 +61,7 @@ function printerOf(chosen: Format): (name: string, record: LogRecord) => readonl
 }
 
 const append = defineCommand({
-  group,
+  parent,
   name: 'append',
   summary: 'append the records on standard input, in their order',
   examples: ['orders < orders.txt'],
@@ -77,7 +77,7 @@ const append = defineCommand({
 });
 
 const read = defineCommand({
-  group,
+  parent,
   name: 'read',
   summary: 'print the records that a log has now',
   examples: ['orders --from-index 100 --limit 10'],
@@ -103,7 +103,7 @@ const read = defineCommand({
 });
 
 const follow = defineCommand({
-  group,
+  parent,
   name: 'follow',
   summary: 'print the records of a log, and wait for new ones',
   examples: ['orders', 'order- --as-prefix --format json'],
@@ -146,7 +146,7 @@ async function* describeAll(logs: NamedLogs, names: AsyncIterable<string>): Asyn
 }
 
 const list = defineCommand({
-  group,
+  parent,
   name: 'list',
   summary: 'print the names of the logs in order; with --json their indexes and bytes too',
   examples: ['--prefix order-'],
@@ -178,7 +178,7 @@ async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>,
 }
 
 const trim = defineCommand({
-  group,
+  parent,
   name: 'trim',
   summary: 'drop the oldest records of a log, for good',
   examples: ['orders --through 100'],

@@ -8,7 +8,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
 import { readSnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
-import { type CommandGroup, defineCommand } from '../../command.ts';
+import { defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
@@ -16,12 +16,15 @@ import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
 import { engineOptions } from './options.ts';
 
-const group: CommandGroup = { name: 'redis', summary: 'move data into a cluster with the Redis engine, or out of it' };
+const parent: ParentCommand = {
+  name: 'redis',
+  summary: 'move data into a cluster with the Redis engine, or out of it',
+};
 
 const PROGRESS_MILLIS = 1000;
 
 const importCommand = defineCommand({
-  group,
+  parent,
   name: 'import',
   summary: 'fill an empty cluster from an RDB file, or from a running Redis until a cut-over',
   examples: [
@@ -113,7 +116,7 @@ function throttledProgress(): { update(text: string): void; end(): void } {
 }
 
 const exportCommand = defineCommand({
-  group,
+  parent,
   name: 'export',
   summary: 'check a backup, and write the RDB file that is in it',
   examples: ['backup.snapshot --out dump.rdb'],

@@ -3,13 +3,13 @@ import { existsSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { formatTokenFile, newToken, readTokenFile, type TokenEntry } from '../../../apps/streams/http/token-file.ts';
 import { OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
-import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
+import { type Command, defineCommand, type ParentCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, identifier, list } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
-const group: CommandGroup = { name: 'token', summary: 'add, list or remove the tokens of the HTTP port' };
+const parent: ParentCommand = { name: 'token', summary: 'add, list or remove the tokens of the HTTP port' };
 
 const file = filePath({ description: 'Token file, as workers get it with --http-tokens.' });
 const name = identifier({ description: 'Name of the token, for people.' });
@@ -45,7 +45,7 @@ async function change(path: string, changed: (entries: readonly TokenEntry[]) =>
 }
 
 const add = defineCommand({
-  group,
+  parent,
   name: 'add',
   summary: 'make a token and print it; the file gets only its hash',
   examples: ['--file tokens.json --name shop --read orders/ --write orders/'],
@@ -76,7 +76,7 @@ const add = defineCommand({
 });
 
 const listTokens = defineCommand({
-  group,
+  parent,
   name: 'list',
   summary: 'show the names and rights of the tokens',
   examples: ['--file tokens.json'],
@@ -93,7 +93,7 @@ const listTokens = defineCommand({
 });
 
 const remove = defineCommand({
-  group,
+  parent,
   name: 'remove',
   summary: 'withdraw a token; workers end its open requests',
   examples: ['--file tokens.json --name shop'],

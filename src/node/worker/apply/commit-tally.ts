@@ -1,4 +1,4 @@
-/** Counts what was committed since a driver started. Filler makes the log longer, but tells nothing about the state. */
+/** Counts what was committed since a driver started. Synthetic load makes the log longer, but tells nothing about the state. */
 import { type Batch, type Index, lastIndex } from '../../../core/types.ts';
 
 export class CommitTally {
@@ -18,7 +18,7 @@ export class CommitTally {
     const { kind, bytes } = batch;
     this.bytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
-    if (kind !== 'filler' && kind !== 'noop' && kind !== 'configuration') this.lastChange = lastIndex(batch);
+    if (kind !== 'synthetic' && kind !== 'noop' && kind !== 'configuration') this.lastChange = lastIndex(batch);
     this.watch(batch);
   }
 }

@@ -14,8 +14,8 @@ import { BatchSize, type BatchSizes } from './batch-size.ts';
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
 
-/** Filler may take this part of the queue. The rest is kept for commands. */
-const FILLER_SHARE = 1 / 2;
+/** Synthetic load may take this part of the queue. The rest is kept for commands. */
+const SYNTHETIC_SHARE = 1 / 2;
 
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
@@ -29,7 +29,7 @@ export interface Proposal {
   /** True if a leader is to append the entries even if its memory is full. */
   readonly evenIfFull: boolean;
   /** True if no state machine is to see the entries. */
-  readonly isFiller?: boolean;
+  readonly isSynthetic?: boolean;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
@@ -62,7 +62,7 @@ export class Outcomes {
 }
 
 interface Forming {
-  readonly isFiller: boolean;
+  readonly isSynthetic: boolean;
   readonly writer: EntryWriter;
   readonly buffer: BatchBuffer | undefined;
   readonly proposals: Proposal[];
@@ -82,7 +82,7 @@ export class Proposals {
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
   readonly #memory: BatchMemory | undefined;
-  /** Commands come before all filler, so that a benchmark holds them up as little as it can. */
+  /** Commands come before all synthetic load, so that a benchmark holds them up as little as it can. */
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the newest proposal. */
@@ -106,9 +106,9 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
-  /** True if a command could leave at once, were it not for filler. */
+  /** True if a command could leave at once, were it not for synthetic load. */
   get hasSpaceForCommand(): boolean {
-    if (this.#forming[0]?.isFiller === false) return false;
+    if (this.#forming[0]?.isSynthetic === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
     return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
   }
@@ -133,21 +133,21 @@ export class Proposals {
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
-    const { bytes, isFiller = false } = proposal;
-    const bound = this.#limits.maxQueuedBytes * (isFiller ? FILLER_SHARE : 1);
+    const { bytes, isSynthetic = false } = proposal;
+    const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
     if (this.#queuedBytes + bytes > bound) {
       const queued = `${this.#queuedBytes} bytes are queued, the bound is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
     }
     let end = this.#forming.length;
-    while (!isFiller && end > 0 && (this.#forming[end - 1] as Forming).isFiller) end--;
+    while (!isSynthetic && end > 0 && (this.#forming[end - 1] as Forming).isSynthetic) end--;
     let forming = end === 0 ? undefined : this.#forming[end - 1];
-    const fits = forming?.isFiller === isFiller && forming.writer.byteLength + bytes <= this.#size.limitBytes;
+    const fits = forming?.isSynthetic === isSynthetic && forming.writer.byteLength + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits) {
       const buffer = this.#memory?.forBatch();
       forming = {
-        isFiller,
+        isSynthetic,
         writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
         buffer,
         proposals: [],
@@ -163,11 +163,11 @@ export class Proposals {
 
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
-    const { isFiller, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
+    const { isSynthetic, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
     const batch = encodeBatchInPlace(writer, {
-      kind: isFiller ? 'filler' : 'command',
+      kind: isSynthetic ? 'synthetic' : 'command',
       term,
       firstIndex,
       timestampMillis,
@@ -219,7 +219,7 @@ export class Proposals {
   applied(batch: Batch, answered: Uint8Array | null): number | null {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
-    const results = batch.kind === 'filler' ? emptyResults(batch.count) : answered;
+    const results = batch.kind === 'synthetic' ? emptyResults(batch.count) : answered;
     if (results === null) return null;
     this.#committed.shift();
     entry.buffer?.applied(lastIndex(batch));

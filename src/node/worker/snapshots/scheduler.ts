@@ -62,7 +62,7 @@ export class SnapshotScheduler {
 
   /** For an operator: see `Snapshots.order`. */
   async takeNow(): Promise<Snapshot> {
-    const { snapshotBytes, logBytes } = await this.#survey();
+    const { snapshotBytes, logBytes } = await this.#pollScribes();
     return await this.#snapshots.order(snapshotBytes + logBytes);
   }
 
@@ -74,7 +74,7 @@ export class SnapshotScheduler {
     const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
     if (!leads) this.#askedAt = null;
     if (failures === 0 && !(leads && (this.#isTime(bound) || this.#lostSince !== null))) return;
-    const { snapshotBytes, logBytes, isShortOfSpace } = await this.#survey();
+    const { snapshotBytes, logBytes, isShortOfSpace } = await this.#pollScribes();
     if (!leads) return;
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
@@ -101,7 +101,7 @@ export class SnapshotScheduler {
   }
 
   /** Asks the scribes for the size of the newest snapshot and of the log after it, and whether a quorum has space. */
-  async #survey(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
+  async #pollScribes(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
     const { peers, driver, members } = this.#worker;
     const all = (await peers.scribes(members.memberAddresses)).map(({ status }) => status);
     const whole = Math.max(0, ...all.map(coveredBy));

@@ -25,7 +25,7 @@ export interface Captured extends Pick<Evidence, 'checkpoint' | 'answers'> {
   readonly later: Checkpoint;
 }
 
-/** The blocks of the newest snapshot, if no command has come since. Under filler, they only need a later index. */
+/** The blocks of the newest snapshot, if no command has come since. Under synthetic load, they only need a later index. */
 async function provenBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
   const snapshot = await newestBy(worker, code);

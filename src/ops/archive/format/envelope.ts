@@ -65,7 +65,7 @@ export class Envelope {
     putU32(stored, 8, VERSION);
     stored.write(this.#keyId, 12, 'hex');
     putU32(stored, 28, crc32c(stored, 0, 28));
-    const fill = filler(parts);
+    const fill = copierOf(parts);
     for (let block = 0; block * BLOCK_BYTES <= size; block++) {
       const length = Math.min(BLOCK_BYTES, size - block * BLOCK_BYTES);
       const bytes = stored.subarray(this.#offsetOf(block), this.#offsetOf(block) + length + this.#overhead);
@@ -162,7 +162,7 @@ function vectorOf(bytes: Uint8Array, block: number): Buffer {
 }
 
 /** Returns a function that fills a buffer with the next bytes of `parts`. */
-function filler(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
+function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
   let [part, used] = [0, 0];
   return (into) => {
     for (let filled = 0; filled < into.length; ) {

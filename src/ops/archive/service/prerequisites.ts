@@ -76,17 +76,17 @@ export class Prerequisites {
     return learning;
   }
 
-  /** Every lane has ended when this settles, so that attempts do not pile up. */
+  /** Every upload loop has ended when this settles, so that attempts do not pile up. */
   async #putPacks(ids: readonly number[]): Promise<void> {
     const { archive, scribes, signal } = this.#parts;
     const left = ids.filter((id) => !this.#packs.has(id)).values();
-    const lane = async (): Promise<void> => {
+    const loop = async (): Promise<void> => {
       for (const id of left) {
         await archive.putPack(id, await scribes.pack(id), signal);
         this.#packs.add(id);
       }
     };
-    await allEnded(Array.from({ length: PACKS_AT_ONCE }, lane));
+    await allEnded(Array.from({ length: PACKS_AT_ONCE }, loop));
   }
 
   /** If the scribes have lost a bundle, the archive is still good for workers that are started with that code. */

@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { randomHex } from '../../../base/random.ts';
 import { syncFolder } from '../../../storage/packs/new-file.ts';
 import { FileWriter } from './file-writer.ts';
-import { Lanes } from './lanes.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
+import { FolderSemaphore } from './semaphore.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
 const PAGE_KEYS = 256;
@@ -93,7 +93,7 @@ export class FolderStore implements Store {
 
   #run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
     return this.#requests.run(verb, key, signal, (deadline) =>
-      Lanes.of(this.url).run(deadline.signal, () => work(deadline)),
+      FolderSemaphore.of(this.url).run(deadline.signal, () => work(deadline)),
     );
   }
 

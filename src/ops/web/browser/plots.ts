@@ -71,20 +71,20 @@ export function valueScale(isLogarithmic: boolean, included?: number): uPlot.Sca
   return { distr: 3, range };
 }
 
-const LANE_PIXELS = 16;
-const MAX_LANES = 6;
+const ROW_PIXELS = 16;
+const MAX_ROWS = 6;
 
 /**
- * Marks the events in a plot, and names them in lanes above it, so that no label covers another or the data. A line
- * whose label finds no lane is left out, and counted.
+ * Marks the events in a plot, and names them in rows above it, so that no label covers another or the data. A line
+ * whose label finds no row is left out, and counted.
  */
 export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
   for (const old of plot.root.querySelectorAll('.event, .event-label')) old.remove();
   const { min = 0, max = 0 } = plot.scales.x!;
   const width = plot.bbox.width / uPlot.pxRatio;
   const pixelOf = (at: number): number => Math.min(width, Math.max(0, plot.valToPos(at, 'x')));
-  const lanes: (readonly [number, number])[][] = [];
-  const placed: { readonly label: HTMLElement; readonly mark: HTMLElement; readonly lane: number }[] = [];
+  const rows: (readonly [number, number])[][] = [];
+  const placed: { readonly label: HTMLElement; readonly mark: HTMLElement; readonly row: number }[] = [];
   const visible = events.filter(({ from, to = from }) => to >= min && from <= max);
   for (const { from, to, label: text, kind = 'warning' } of visible) {
     const at = pixelOf(from);
@@ -94,21 +94,19 @@ export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
     const length = label.offsetWidth;
     const left = at + length <= width ? at + 1 : Math.max(0, at - length);
     label.style.left = `${left}px`;
-    const free = [...lanes, []].findIndex((taken) =>
-      taken.every(([start, end]) => left > end || left + length < start),
-    );
-    if (free < MAX_LANES || to !== undefined) plot.under.append(mark);
-    if (free === MAX_LANES) {
+    const free = [...rows, []].findIndex((taken) => taken.every(([start, end]) => left > end || left + length < start));
+    if (free < MAX_ROWS || to !== undefined) plot.under.append(mark);
+    if (free === MAX_ROWS) {
       label.remove();
       continue;
     }
-    lanes[free] = [...(lanes[free] ?? []), [left, left + length]];
-    placed.push({ label, mark, lane: free });
+    rows[free] = [...(rows[free] ?? []), [left, left + length]];
+    placed.push({ label, mark, row: free });
   }
-  for (const { label, mark, lane } of placed)
-    for (const { style } of [label, mark]) style.setProperty('--lift', `${(lanes.length - lane) * LANE_PIXELS}px`);
+  for (const { label, mark, row } of placed)
+    for (const { style } of [label, mark]) style.setProperty('--lift', `${(rows.length - row) * ROW_PIXELS}px`);
   const unnamed = visible.length - placed.length;
-  const height = (lanes.length + Math.min(1, unnamed)) * LANE_PIXELS;
+  const height = (rows.length + Math.min(1, unnamed)) * ROW_PIXELS;
   if (unnamed > 0)
     plot.over
       .appendChild(element('div', 'event-label note', `and ${unnamed} more`))

@@ -99,11 +99,11 @@ function hostAt(server: string, told: HostStatus | undefined, names: HostNames):
   return { name: names[address] ?? told?.name ?? address, address, cpu: told?.cpu ?? null, cores: told?.cores ?? null };
 }
 
-/** The kernel's estimate grows while the scribe is busy. So it is cut off at `detourMicros`, the way through this host. */
-function estimatedRoundTrip({ address, status }: Leader, scribe: ScribeMember, detourMicros: number): number | null {
+/** The kernel's estimate grows while the scribe is busy. So it is cut off at `indirectMicros`, the way through this host. */
+function estimatedRoundTrip({ address, status }: Leader, scribe: ScribeMember, indirectMicros: number): number | null {
   if (splitAddress(address).host === splitAddress(scribe.address).host) return 0;
   const line = status.links?.peers.find(({ key }) => key === scribeKey(scribe.storageUuid))?.line;
-  return line == null ? null : Math.min(line.roundTripMicros, detourMicros);
+  return line == null ? null : Math.min(line.roundTripMicros, indirectMicros);
 }
 
 /** The highest figure that all scribes of a commit quorum reach; null if too few have one. */
@@ -234,9 +234,9 @@ export function hostProfiler(contacts: Contacts, { names, progress }: HostProfil
       const status = trip && (await scribeStatus(scribe.address, contacts));
       const host = hostAt(scribe.address, status?.host, names);
       if (trip?.isHere === true) loadHost = host.name;
-      const detourMicros =
+      const indirectMicros =
         trip === null || toLeader === null ? Number.POSITIVE_INFINITY : trip.micros + toLeader.micros;
-      const roundTripMicros = isAtLeader ? (trip?.micros ?? null) : estimatedRoundTrip(leader, scribe, detourMicros);
+      const roundTripMicros = isAtLeader ? (trip?.micros ?? null) : estimatedRoundTrip(leader, scribe, indirectMicros);
       const disk = status && (await freshDisk(scribe.address, host, status.disk.device));
       scribes.push({ ...scribe, host, disk, roundTripMicros });
     }

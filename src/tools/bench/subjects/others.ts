@@ -14,7 +14,7 @@ import { appendWorkload } from '../../load/workload.ts';
 import { startEtcd } from './etcd.ts';
 import { startServer, whenStarted } from './foreign-server.ts';
 import { keyValueSubject, UNOBSERVED } from './kv.ts';
-import { GroupedStore, type StoreKind, Unavailable } from './store.ts';
+import { GroupCommitStore, type StoreKind, Unavailable } from './store.ts';
 
 // Embedded databases used as logs, each with its most durable setting and a suitable group commit. Each is loaded only
 // when measured. A database that is not installed or not built throws Unavailable with the reason.
@@ -76,7 +76,7 @@ const classicLevel: StoreKind = {
       });
       return database.batch(operations, { sync: true });
     };
-    return new GroupedStore(commit, () => database.close());
+    return new GroupCommitStore(commit, () => database.close());
   },
 };
 
@@ -131,7 +131,7 @@ const sqlite: StoreKind = {
     const commit = database.transaction((entries) => {
       for (const entry of entries) insert.run(entry);
     });
-    return new GroupedStore(commit, () => database.close());
+    return new GroupCommitStore(commit, () => database.close());
   },
 };
 

@@ -20,7 +20,7 @@ type Commit = (entries: readonly Uint8Array[]) => Promise<void> | void;
  * Adds group commit to a store that has none: entries that arrive during one commit form the next commit. Careful users
  * of such a store write the same code, so the journal has to beat this combination.
  */
-export class GroupedStore implements Store {
+export class GroupCommitStore implements Store {
   readonly #commit: Commit;
   readonly #end: () => Promise<void> | void;
   readonly #entries: Uint8Array[] = [];

@@ -34,7 +34,7 @@ const FAULTS: readonly (readonly [NodeJS.Signals, Partial<Record<Position, reado
   ['SIGSTOP', { first: ['node-redis'], last: [] }],
 ];
 
-const [SPARE = 0, LISTEN, RESP, NOBODY = 0, ...SENTINELS] = await freePorts(7);
+const [EXTRA = 0, LISTEN, RESP, NOBODY = 0, ...SENTINELS] = await freePorts(7);
 const sentinelOf = (id: string): number => SENTINELS[Number(id.slice(1)) - 1]!;
 const sentinelFlags = (port: number): string[] => ['--sentinel', `127.0.0.1:${port}`, '--sentinel-name', NAME];
 
@@ -73,10 +73,10 @@ async function startClients(context: TestContext, ports: readonly number[], exce
 
 async function passOverUseless(context: TestContext, { clusterId }: Cluster): Promise<void> {
   const contacts = ['--cluster-id', clusterId, '--scribes', `127.0.0.1:${NOBODY}`];
-  const own = ['--id', 'w4', '--listen', `127.0.0.1:${LISTEN}`, '--resp', `127.0.0.1:${RESP}`, ...sentinelFlags(SPARE)];
+  const own = ['--id', 'w4', '--listen', `127.0.0.1:${LISTEN}`, '--resp', `127.0.0.1:${RESP}`, ...sentinelFlags(EXTRA)];
   startChild(context, [process.execPath, PROGRAM, 'worker', '--engine', REDIS_SERVER, ...contacts, ...own]);
-  await says(SPARE, 'PONG', 'ping');
-  await startClients(context, [NOBODY, SPARE, ...SENTINELS]);
+  await says(EXTRA, 'PONG', 'ping');
+  await startClients(context, [NOBODY, EXTRA, ...SENTINELS]);
 }
 
 async function followLeader(context: TestContext, cluster: Cluster, [signal, stuck]: (typeof FAULTS)[number]) {

@@ -8,11 +8,11 @@ import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { Draft, type DraftHost, send } from './draft.ts';
+import { PackBuilder, type PackBuilderHost, send } from './pack-builder.ts';
 import { extentBytesOf, maxTailBytesOf, tickMillisOf } from './packing.ts';
 import { Victims } from './victims.ts';
 
-export type PackerHost = DraftHost &
+export type PackerHost = PackBuilderHost &
   Pick<LogHost, 'readApplied' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
 
 type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
@@ -223,18 +223,18 @@ export class Packer {
   async #step(sweep: Sweep): Promise<void> {
     const { isFlush, victims } = sweep;
     const extentBytes = extentBytesOf(this.#host.packing);
-    const draft = new Draft(this.#host);
-    while (sweep.next !== null && draft.freeBytes > 0) {
-      const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: draft.freeBytes };
+    const builder = new PackBuilder(this.#host);
+    while (sweep.next !== null && builder.freeBytes > 0) {
+      const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: builder.freeBytes };
       const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
       const plan = PLAN.decode(await this.#host.readApplied(PLAN_QUERY.encode({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
-      draft.add(plan);
+      builder.add(plan);
       sweep.next = plan.next;
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
-    const readsArchive = draft.readsThrough(this.#host.coldTier()?.through ?? 0);
-    if (this.#leads) await draft.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
+    const readsArchive = builder.readsThrough(this.#host.coldTier()?.through ?? 0);
+    if (this.#leads) await builder.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
   }
 
   /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */

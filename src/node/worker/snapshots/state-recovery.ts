@@ -27,7 +27,7 @@ export interface InitialState {
   readonly snapshot: Snapshot | null;
 }
 
-export interface BootstrapOptions {
+export interface StateRecoveryOptions {
   readonly access: Access;
   readonly host: StateHost;
   /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
@@ -47,8 +47,8 @@ interface Restoring {
   readBytes: number;
 }
 
-export class Bootstrap {
-  readonly #options: BootstrapOptions;
+export class StateRecovery {
+  readonly #options: StateRecoveryOptions;
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
@@ -56,7 +56,7 @@ export class Bootstrap {
   #cancel: () => void = () => {};
   readonly #ending = new AbortController();
 
-  constructor(options: BootstrapOptions) {
+  constructor(options: StateRecoveryOptions) {
     this.#options = options;
     this.#needs = options.needs;
     this.#askLater();

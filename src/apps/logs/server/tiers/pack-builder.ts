@@ -16,18 +16,18 @@ import {
 import type { LogHost } from '../host.ts';
 import { loadExtents } from './load-extents.ts';
 
-export type DraftHost = Pick<LogHost, 'sender' | 'packs' | 'packing'>;
+export type PackBuilderHost = Pick<LogHost, 'sender' | 'packs' | 'packing'>;
 
 /** Leaves space in the entry for one more plan, with names of 200 characters. */
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
-/** So that a draft of tiny extents takes little memory and time. */
+/** So that a pack of tiny extents takes little memory and time. */
 const ENOUGH_EXTENTS = 20_000;
 
-export const send = async ({ sender }: DraftHost, operation: TierOperation): Promise<number> =>
+export const send = async ({ sender }: PackBuilderHost, operation: TierOperation): Promise<number> =>
   (await sender.send(encodeTierOperation(operation), false)).value;
 
-export class Draft {
-  readonly #host: DraftHost;
+export class PackBuilder {
+  readonly #host: PackBuilderHost;
   readonly #flushes: Flush[] = [];
   readonly #repacks: Repack[] = [];
   readonly #trims: Trim[] = [];
@@ -35,11 +35,11 @@ export class Draft {
   #entryBytes = 0;
   #extents = 0;
 
-  constructor(host: DraftHost) {
+  constructor(host: PackBuilderHost) {
     this.#host = host;
   }
 
-  /** How many bytes the next plan may have; 0 if the draft is full. */
+  /** How many bytes the next plan may have; 0 if the pack is full. */
   get freeBytes(): number {
     if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.#extents >= ENOUGH_EXTENTS) return 0;
     return Math.max(0, this.#host.packing.packBytes - this.#bytes);

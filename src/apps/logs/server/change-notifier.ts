@@ -13,7 +13,7 @@ const MAX_NAMES = 4096;
 /** What those wait for who wait for a prefix. No log has a space in its name. */
 const keyOf = (prefix: string): string => `${prefix} `;
 
-export class ChangeFeed {
+export class ChangeNotifier {
   readonly #host: LogHost;
   readonly #waiters: Waiters;
   readonly #id = Number.parseInt(randomHex(6), 16) + 1;
@@ -64,10 +64,10 @@ export class ChangeFeed {
 
   #changes({ prefix, mark }: ChangesQuery): Changes {
     this.#recent ??= new RecentChanges(MAX_REMEMBERED_LOGS);
-    const all = mark.feed === this.#id ? this.#recent.since(mark.sequence) : null;
+    const all = mark.notifier === this.#id ? this.#recent.since(mark.sequence) : null;
     const wanted = all?.filter(({ log }) => log.startsWith(prefix)).slice(0, MAX_NAMES);
     const { sequence } = wanted?.[MAX_NAMES - 1] ?? this.#recent;
-    return { mark: { feed: this.#id, sequence }, logs: wanted?.map(({ log }) => log) ?? null };
+    return { mark: { notifier: this.#id, sequence }, logs: wanted?.map(({ log }) => log) ?? null };
   }
 
   #count(length: number, change: number): void {

@@ -1,4 +1,4 @@
-/** Filler is logged like commands, is seen by nothing that reads commands, and is not left on the disks unasked. */
+/** Synthetic load is logged like commands, is seen by nothing that reads commands, and is not left on the disks unasked. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { Client } from '../../../src/node/client/client.ts';
@@ -15,16 +15,16 @@ async function clientOf(context: TestContext, worker: WorkerNode): Promise<Clien
   return client;
 }
 
-describe('filler', () => {
+describe('synthetic', () => {
   it('is durable, and neither the state machine nor the change feed sees it', async (context) => {
     const { scribe, contacts, startWorker } = await seatCluster(context);
     const worker = await startWorker();
     const client = await clientOf(context, worker);
     await client.ready(TIMEOUT);
     const [one, , two] = await Promise.all([
-      client.fill(bytes('1A'), TIMEOUT),
+      client.proposeSynthetic(bytes('1A'), TIMEOUT),
       client.propose(bytes('1B'), TIMEOUT),
-      client.fill(bytes('1C'), TIMEOUT),
+      client.proposeSynthetic(bytes('1C'), TIMEOUT),
     ]);
     assert.deepEqual([two.index, two.result.length], [one.index + 1, 0]);
     assert.ok(scribe.status().durableIndex >= two.index);
@@ -42,7 +42,10 @@ describe('filler', () => {
   it('is refused by a cluster that takes no snapshots, unless the caller insists', async (context) => {
     const { startWorker } = await seatCluster(context);
     const client = await clientOf(context, await startWorker({}, { snapshotLogBytes: 0 }));
-    await assert.rejects(client.fill(bytes('x'), TIMEOUT), { code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });
-    await client.fill(bytes('x'), { ...TIMEOUT, evenIfFull: true });
+    await assert.rejects(client.proposeSynthetic(bytes('x'), TIMEOUT), {
+      code: 'SNAPSHOT_REFUSED',
+      outcome: 'not-executed',
+    });
+    await client.proposeSynthetic(bytes('x'), { ...TIMEOUT, evenIfFull: true });
   });
 });

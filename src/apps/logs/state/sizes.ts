@@ -2,7 +2,7 @@
 import { type LogSize, type Sizes, type SizesQuery, SLICE_LOGS, TOP_LOGS } from '../format/queries.ts';
 import type { LogTable } from './table.ts';
 
-export function survey(table: LogTable, { after, names }: SizesQuery): Sizes {
+export function measureLogs(table: LogTable, { after, names }: SizesQuery): Sizes {
   const sizeOf = (name: string): LogSize => {
     const { id, records } = table.at(name);
     return { name, id, firstIndex: records.firstIndex, nextIndex: records.nextIndex, bytes: records.byteLength };

@@ -3,17 +3,17 @@
  * with which Node.js also looks up names. Without a limit, a few retries would take them all.
  */
 
-const LANES = 2;
+const PERMITS = 2;
 
-export class Lanes {
-  static readonly #byFolder = new Map<string, Lanes>();
-  #free = LANES;
+export class FolderSemaphore {
+  static readonly #byFolder = new Map<string, FolderSemaphore>();
+  #free = PERMITS;
   readonly #waiting = new Set<() => void>();
 
   /** Shared by all stores of this folder, since closing one does not free its threads. */
-  static of(folder: string): Lanes {
-    if (!Lanes.#byFolder.has(folder)) Lanes.#byFolder.set(folder, new Lanes());
-    return Lanes.#byFolder.get(folder)!;
+  static of(folder: string): FolderSemaphore {
+    if (!FolderSemaphore.#byFolder.has(folder)) FolderSemaphore.#byFolder.set(folder, new FolderSemaphore());
+    return FolderSemaphore.#byFolder.get(folder)!;
   }
 
   /** `work` must make one call at a time. If `signal` is aborted before its turn, it never runs. */

@@ -2,9 +2,9 @@
  * Commands, queries and results, as they move between the worker and the state machine's thread: a flat array of numbers
  * and one buffer, which is moved. Cloning objects would cost more than a small batch does.
  */
-import type { ApplyOutcome, ApplyTask, MachineBatch, PackedResults, PlacedBatch, ReadTask } from './tasks.ts';
+import type { ApplyOutcome, ApplyTask, FlatResults, MachineBatch, PlacedBatch, ReadTask } from './tasks.ts';
 
-export type PackedTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
+export type FlatTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
 
 const APPLY = 0;
 const READ = 1;
@@ -13,43 +13,43 @@ const FIRST_SECTION = 4;
 const NO_SECTION = -1;
 
 /** Copies the batches, since the log keeps them. The buffer is new, so that no command changes under a state machine. */
-export function packApply(run: number, batches: readonly MachineBatch[]): PackedTask {
+export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
   let size = 0;
   for (const { section } of batches) size += section?.length ?? 0;
   const bytes = Buffer.allocUnsafeSlow(size);
-  const packed: PackedTask = [bytes.buffer, APPLY, run];
+  const flat: FlatTask = [bytes.buffer, APPLY, run];
   let offset = 0;
   for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped } of batches) {
-    packed.push(firstIndex, term, timestampMillis, count, section?.length ?? NO_SECTION, wantsResults ? 1 : 0);
-    packed.push(skipped?.length ?? 0);
-    if (skipped !== undefined) for (const index of skipped) packed.push(index);
+    flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NO_SECTION, wantsResults ? 1 : 0);
+    flat.push(skipped?.length ?? 0);
+    if (skipped !== undefined) for (const index of skipped) flat.push(index);
     if (section === null) continue;
     bytes.set(section, offset);
     offset += section.length;
   }
-  return packed;
+  return flat;
 }
 
 /** Copies only the queries. Cloning a view would copy the whole buffer that it is part of. */
-export function packRead({ run, minimumIndex, queries }: ReadTask): PackedTask {
+export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
   let size = 0;
   for (const query of queries) size += query.length;
   const bytes = Buffer.allocUnsafeSlow(size);
-  const packed: PackedTask = [bytes.buffer, READ, run, minimumIndex];
+  const flat: FlatTask = [bytes.buffer, READ, run, minimumIndex];
   let offset = 0;
   for (const query of queries) {
     bytes.set(query, offset);
     offset += query.length;
-    packed.push(query.length);
+    flat.push(query.length);
   }
-  return packed;
+  return flat;
 }
 
-export const unpackTask = (packed: PackedTask): ApplyTask | ReadTask =>
-  packed[1] === APPLY ? unpackApply(packed) : unpackRead(packed);
+export const unflattenTask = (flat: FlatTask): ApplyTask | ReadTask =>
+  flat[1] === APPLY ? unflattenApply(flat) : unflattenRead(flat);
 
-function unpackApply(packed: PackedTask): ApplyTask {
-  const fields = packed as number[];
+function unflattenApply(flat: FlatTask): ApplyTask {
+  const fields = flat as number[];
   const batches: PlacedBatch[] = [];
   for (let at = FIRST_FIELD; at < fields.length; ) {
     const firstIndex = fields[at++]!;
@@ -64,10 +64,10 @@ function unpackApply(packed: PackedTask): ApplyTask {
     const sectionBytes = size === NO_SECTION ? null : size;
     batches.push({ firstIndex, term, timestampMillis, count, sectionBytes, wantsResults, skipped });
   }
-  return { kind: 'apply', run: packed[2], batches, bytes: new Uint8Array(packed[0]) };
+  return { kind: 'apply', run: flat[2], batches, bytes: new Uint8Array(flat[0]) };
 }
 
-function unpackRead([buffer, , run, minimumIndex = 0, ...lengths]: PackedTask): ReadTask {
+function unflattenRead([buffer, , run, minimumIndex = 0, ...lengths]: FlatTask): ReadTask {
   let end = 0;
   const queries = lengths.map((length) => {
     end += length;
@@ -76,19 +76,19 @@ function unpackRead([buffer, , run, minimumIndex = 0, ...lengths]: PackedTask): 
   return { kind: 'read', run, minimumIndex, queries };
 }
 
-export function packResults({ bytes, checkpoint, thrown, reports, sectionBytes }: ApplyOutcome): PackedResults {
-  const packed: PackedResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown, reports];
-  for (const size of sectionBytes) packed.push(size);
-  return packed;
+export function flattenResults({ bytes, checkpoint, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
+  const flat: FlatResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown, reports];
+  for (const size of sectionBytes) flat.push(size);
+  return flat;
 }
 
 /** The results of each batch. They are Buffers, so that callers get the same type from every worker. */
-export function unpackResults(packed: PackedResults): (Uint8Array | null)[] {
+export function unflattenResults(flat: FlatResults): (Uint8Array | null)[] {
   const sections: (Uint8Array | null)[] = [];
   let offset = 0;
-  for (let at = FIRST_SECTION; at < packed.length; at++) {
-    const size = packed[at] as number | null;
-    sections.push(size === null ? null : Buffer.from(packed[0], offset, size));
+  for (let at = FIRST_SECTION; at < flat.length; at++) {
+    const size = flat[at] as number | null;
+    sections.push(size === null ? null : Buffer.from(flat[0], offset, size));
     offset += size ?? 0;
   }
   return sections;

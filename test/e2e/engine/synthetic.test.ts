@@ -8,7 +8,7 @@ import { NEEDS_REDIS, portOf, roles, sameState, withEngine } from './servers.ts'
 
 const WRITES = 20;
 
-test('filler that takes every place for a batch holds up no write for good', NEEDS_REDIS, async (context) => {
+test('synthetic load that takes every place for a batch holds up no write for good', NEEDS_REDIS, async (context) => {
   const workerFlags = [
     '--max-batches-in-flight',
     '1',
@@ -21,7 +21,8 @@ test('filler that takes every place for a batch holds up no write for good', NEE
     const { leader } = await roles(cluster);
     const client = await Client.connect({ workers: [leader.address], responseTimeoutMillis: 60_000 });
     context.after(() => client.close());
-    const fill = (): Promise<unknown> => client.fillBatch([Buffer.alloc(4096)], { deadlineMillis: 600_000 });
+    const fill = (): Promise<unknown> =>
+      client.proposeSyntheticBatch([Buffer.alloc(4096)], { deadlineMillis: 600_000 });
     await fill();
     let isOver = false;
     const loads = Array.from({ length: 8 }, async () => {
