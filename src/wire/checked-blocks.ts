@@ -32,7 +32,7 @@ export class BlockSums {
   }
 }
 
-/** A snapshot that can be read. `blocks` may be called again, and yields them as `checkedBlocks` does. */
+/** A snapshot that can be read. `blocks` may be called again, and throws BAD_SNAPSHOT unless they are all of it. */
 export interface SnapshotSource {
   readonly snapshot: Snapshot;
   blocks(): AsyncGenerator<Uint8Array, void>;

@@ -65,7 +65,7 @@ export interface ProposeRequest {
   readonly section: Uint8Array;
 }
 
-/** Like a proposal, for entries that no state machine sees. With `evenIfFull`, also if the log cannot be compacted. */
+/** Proposes entries that no state machine sees. With `evenIfFull`, also if the log cannot be compacted. */
 interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
   readonly kind: 'proposeSynthetic';
 }

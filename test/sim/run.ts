@@ -246,8 +246,8 @@ class Run {
 
 /**
  * `faults`: as the plan of the seed has it. `members`: the members change all the time. `transfers`: leadership does. `runs`:
- * half an hour and more of rare faults. `rot`: as `faults`, on disks that rot. `halt`: every
- * copy of an entry is lost, and one comes back. `repeats`: as `faults`, with calls that are sent again.
+ * half an hour and more of rare faults. `rot`: random faults on disks that rot. `halt`: every
+ * copy of an entry is lost, and one comes back. `repeats`: random faults, with calls that are sent again.
  */
 export const RUN_KINDS = [
   'faults',

@@ -41,7 +41,7 @@ const checkOptions = optionsCheck<ServeStreamsOptions>({
 });
 
 /**
- * Serves the named logs of a worker as `scriptorium worker --http` does. Close it before the worker stops.
+ * Serves the named logs of a worker over HTTP, as Durable Streams. Close it before the worker stops.
  * @example const streams = await serveStreams(worker, { host: '127.0.0.1', port: 4437 });
  * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE.
  */

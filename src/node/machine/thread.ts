@@ -138,7 +138,7 @@ function endSnapshot(): void {
   try {
     snapshot?.blocks.return();
   } catch {
-    // Like any error of `snapshot`, it leaves the state as it was, and nobody waits for these blocks.
+    // An error of `snapshot` leaves the state as it was, and nobody waits for these blocks.
   }
   snapshot = null;
 }

@@ -144,7 +144,7 @@ export class JournalStore implements LogStore {
     }
   }
 
-  /** Writes the batches of an append that ends with entry `tail`. Returns and throws as `Journal.appendReceived` does. */
+  /** Writes an append up to entry `tail`. Returns its ticket; 0 if it is invalid or does not fit. Throws the journal's errors. */
   writeFrame(frame: Uint8Array, tail: Index, commit: Index, term: Term): number {
     const ticket = this.#journal.appendReceived(frame, APPEND_HEAD_BYTES, this.headroomBytes, commit, term);
     if (ticket !== 0) this.sizes.appended(tail, frame.length - APPEND_HEAD_BYTES);

@@ -44,7 +44,7 @@ export interface OwnClusterOptions {
   readonly basePort: number;
   readonly allowBuffered: boolean;
   readonly transport: 'auto' | 'uws' | 'ws';
-  /** For a worker in this process, as in `WorkerNode.start`. */
+  /** Bytes of log after which a worker in this process takes a snapshot; 0 for never. */
   readonly snapshotLogBytes?: number;
 }
 

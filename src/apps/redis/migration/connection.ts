@@ -38,7 +38,7 @@ export class Connection {
     if (credentials.length > 0) this.call('AUTH', ...credentials).catch(() => {});
   }
 
-  /** Text comes as a Buffer, a number as a string. Rejects with UNREACHABLE, and as `refusal` says after an error reply. */
+  /** Text comes as a Buffer, a number as a string. Rejects with UNREACHABLE, MEMORY_FULL, UNSUPPORTED_FORMAT or BAD_OPTION. */
   async call(...words: Words): Promise<unknown> {
     return (await this.pipeline([words]))[0];
   }

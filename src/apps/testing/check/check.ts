@@ -110,7 +110,7 @@ const checkOptions = optionsCheck<CheckOptions>({
 /**
  * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
  * differ as workers do: in clock and chance, in the queries that they get, and in their snapshots and restarts.
- * @param machine - As for `testCluster`.
+ * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module.
  * @example await checkMachine(seats, { commands: { hold: ({ pick }) => ({ seat: pick(['A1', 'A2']), user: 'ann' }) } });
  * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION;
  * STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes more than a minute.

@@ -9,7 +9,7 @@ const BRAND = Symbol.for('scriptorium.Refusal');
  */
 export class Refusal<Code extends string = string, Data = unknown> extends Error {
   override readonly name = 'Refusal';
-  /** As in a `ScriptoriumError`: a command that is refused has changed nothing. */
+  /** A command that is refused has changed nothing. */
   readonly outcome = 'not-executed';
   readonly code: Code;
   readonly data: Data;

@@ -30,7 +30,7 @@ import { checkEngineOptions, engineFlags, engineOptions } from '../../services/r
 import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
-/** As with the defaults of `worker`: snapshots come sooner here, but readers may be as far behind. */
+/** Snapshots come sooner here than by default, and this lets readers be just as far behind. */
 const RETAIN_LOG_MIB = 64;
 
 const options = {

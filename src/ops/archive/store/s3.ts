@@ -30,7 +30,7 @@ export class S3Store implements Store {
   readonly #endpoint = process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || undefined;
   #connection: Promise<Connection> | undefined;
 
-  /** `url` as `checkStoreUrl` returns it. */
+  /** `url` must have passed `checkStoreUrl`. */
   constructor(url: string, options: StoreOptions) {
     const [bucket = '', ...folders] = url.slice('s3://'.length).split('/');
     this.url = url;
