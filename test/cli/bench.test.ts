@@ -1,9 +1,11 @@
 /** `bench` from beginning to end: it finds again what it has written, writes its reports and leaves nothing else. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { madeUpRun } from '../tools/bench/made-up-run.ts';
 import { succeed } from './program.ts';
 
 const folder = temporaryDirectory();
@@ -23,4 +25,25 @@ test('bench reads back everything, and writes the reports that it is asked for',
     report.steps.map(({ load: { outstanding } }: { load: { outstanding: number } }) => outstanding),
     [8, 64],
   );
+});
+
+// `bench compare` as a shell sees it: a table, and an exit code that a build can use.
+
+const reportOf = (name: string, millis: number): string => {
+  const path = join(folder, name);
+  const seconds = Array.from({ length: 12 }, (_, second) => millis + (second % 3) / 10);
+  writeFileSync(path, JSON.stringify(madeUpRun({ outstanding: 64, callsPerSecond: 100, millis: seconds })));
+  return path;
+};
+
+test('a regression ends with 5 if a condition names it, and a report of something else with 2', async () => {
+  const [before, slower] = [reportOf('before.json', 10), reportOf('after.json', 15)];
+  const failed = await scriptorium('bench', 'compare', before, slower, '--fail-if', 'p99>+10%');
+  assert.equal(failed.code, 5, failed.stderr);
+  assert.match(failed.stdout, /^64 at once, p99 +10\.2 ms +15\.2 ms +\+49\.\d % .* slower$/m);
+  assert.match(failed.stdout, /^holds for 64 at once: p99>\+10%$/m);
+  await succeed('bench', 'compare', before, before, '--fail-if', 'p99>+10%');
+  const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
+  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench-compare\.test\.js is not a report/);
+  assert.equal(refused.code, 2);
 });

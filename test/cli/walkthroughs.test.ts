@@ -1,10 +1,14 @@
 /** README.md works from top to bottom in one folder, and prints what it says. */
-import { symlinkSync } from 'node:fs';
+import assert from 'node:assert/strict';
+import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import type { MachineClient } from 'scriptorium/machine';
+import type Seats from '../../examples/seats/seats.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { linkDependencies, linkPackage, walkThrough } from './document-programs.ts';
+import { linkDependencies, linkPackage, stepsIn, walkThrough } from './document-programs.ts';
 
 test('README.md does what it says', async () => {
   const folder = temporaryDirectory();
@@ -13,4 +17,36 @@ test('README.md does what it says', async () => {
   symlinkSync('../typescript/bin/tsc', join(folder, 'node_modules', '.bin', 'tsc'));
   // The lines with npm build and install, which e2e/install.test.ts tries with the tutorial.
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
+});
+
+// The reservation service of examples/seats is short and typed, and is the one that the tutorial builds and runs.
+
+/** Without the comment in its first line. */
+const sourceOf = (name: string): string => readFileSync(join(ROOT, 'examples/seats', name), 'utf8').replace(/.*\n/, '');
+
+test('machine and server have at most 50 lines of code, and no cast', () => {
+  const code = (sourceOf('seats.ts') + sourceOf('server.ts')).replace(/\/\/ .*/g, '');
+  const lines = code.split('\n').filter((line) => line.trim() !== '');
+  assert.ok(lines.length <= 50, `${lines.length} lines`);
+  assert.doesNotMatch(code, /\b(as|any)\b|[\w)\]]!(?!=)/);
+});
+
+test('the tutorial has these files', () => {
+  const saved = stepsIn('docs/tutorial.md').filter(({ file }) => file?.endsWith('.ts'));
+  assert.deepEqual(
+    saved.map(({ text }) => text),
+    ['seats.ts', 'seats.test.ts', 'server.ts', 'version-2/seats.ts'].map(sourceOf),
+  );
+});
+
+/** Never called: the build fails if one of these mistakes compiles. */
+void (async ({ commands, queries }: MachineClient<typeof Seats>) => {
+  // @ts-expect-error A seat is a string.
+  await commands.hold({ seat: 1, user: 'ada' });
+  // @ts-expect-error The user is missing.
+  await commands.buy({ seat: 'A1' });
+  // @ts-expect-error Only a timer runs it.
+  await commands.expire('A1');
+  // @ts-expect-error Version 1 has no prices.
+  return (await queries.view()).A1?.price;
 });

@@ -13,7 +13,16 @@ import {
   votersOf,
   whyNotQuorums,
 } from '../../src/core/quorum.ts';
-import type { Configuration, Quorums, ScribeMember, Voters } from '../../src/core/types.ts';
+import type {
+  Configuration,
+  EntryId,
+  Index,
+  Quorums,
+  ScribeId,
+  ScribeMember,
+  Term,
+  Voters,
+} from '../../src/core/types.ts';
 
 const member = (at: number): ScribeMember => ({ scribeId: `s${at}`, storageUuid: `u${at}`, address: 'h:1' });
 const configurationOf = (size: number): Configuration => ({
@@ -220,4 +229,18 @@ describe('quorum', () => {
     ];
     for (const [quorums, size, reason] of refusals) assert.match(whyNotQuorums(quorums, size) ?? '', reason);
   });
+});
+
+// What the compiler tells apart. The lines below compile only as long as it refuses each of them.
+
+test('R26: a scribe is not taken for a member by its name, nor a term for an index', () => {
+  const name: ScribeId = 'a';
+  const term: Term = 7;
+  const index: Index = 3;
+  const configuration = { scribes: [{ scribeId: name, storageUuid: 'disk', address: 'a:1' }] };
+  // @ts-expect-error: members are known by the uuid of their disk
+  assert.ok(!isMember(configuration, name));
+  // @ts-expect-error: the two are the wrong way round
+  const swapped: EntryId = { index: term, term: index };
+  assert.deepEqual(swapped, { index: 7, term: 3 });
 });

@@ -1,13 +1,152 @@
 /** kill -9 under load, of the leading worker, of its Redis server, of both, and of everything. A soak does it 52 times. */
-
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Reply } from '../../../src/apps/resp/reply-parser.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { budget } from '../../harness/tier.ts';
 import { NEEDS_REDIS, sameState, serverOf, withEngine } from './servers.ts';
-import { Witnesses } from './witnesses.ts';
+
+// Clients that write to a list, a stream and counters, and clients that read them. They remember all that they were
+// told.
+
+const WRITERS = 8;
+const READERS = 2;
+const RECONNECT_MILLIS = 10;
+/** Does two things, of which one depends on the time. */
+const SCRIPT = `local n = redis.call('INCR', 'scripted')
+local stamp = ARGV[1] .. '@' .. redis.call('TIME')[2]
+redis.call('HSET', 'stamps', n, stamp)
+return {n, stamp}`;
+const LAST = `return {redis.call('LLEN', 'list'), redis.call('LINDEX', 'list', -1), redis.call('GET', 'counter')}`;
+
+class Witnesses {
+  /** Number of answers so far. */
+  answers = 0;
+  readonly #addresses: readonly string[];
+  /** What stands at each place of the list, under each id of the stream, and in each field of the hash. */
+  readonly #told = {
+    list: new Map<string, string>(),
+    stream: new Map<string, string>(),
+    stamps: new Map<string, string>(),
+  };
+  readonly #counts = new Set<number>();
+  #increments = 0;
+  #highestCount = 0;
+  #next = 0;
+  #isStopped = false;
+  readonly #clients: Promise<unknown>;
+
+  constructor(addresses: readonly string[]) {
+    this.#addresses = addresses;
+    const writers = Array.from({ length: WRITERS }, (_, number) => this.#run(number, (redis) => this.#write(redis)));
+    const readers = Array.from({ length: READERS }, (_, number) => this.#run(number, (redis) => this.#read(redis)));
+    this.#clients = Promise.all([...writers, ...readers]);
+    this.#clients.catch(() => {}); // reported by `stop`
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#clients;
+  }
+
+  /** Throws unless the state has everything that any client was told, and nothing twice. */
+  async verify(redis: RedisClient): Promise<void> {
+    const list = await inPieces((from) => redis.call('LRANGE', 'list', `${from}`, `${from + 999}`));
+    assert.equal(new Set(list).size, list.length, 'nothing is in the list twice');
+    for (const [place, value] of this.#told.list)
+      assert.equal(list[Number(place) - 1], value, `place ${place} of the list`);
+    const check = async (told: Map<string, string>, ask: (key: string) => Promise<Reply>): Promise<void> => {
+      const all = [...told];
+      for (let from = 0; from < all.length; from += 1000)
+        await Promise.all(
+          all.slice(from, from + 1000).map(async ([key, value]) => assert.equal(await ask(key), value, key)),
+        );
+    };
+    await check(
+      this.#told.stream,
+      async (id) => [await redis.call('XRANGE', 'stream', id, id)].flat(3).at(-1) as Reply,
+    );
+    await check(this.#told.stamps, (field) => redis.call('HGET', 'stamps', field));
+    assert.equal(`${await redis.call('HLEN', 'stamps')}`, await redis.call('GET', 'scripted'), 'scripts are whole');
+    assert.equal(await redis.call('GET', 'left'), await redis.call('GET', 'right'), 'transactions are whole');
+    const count = Number(await redis.call('GET', 'counter'));
+    assert.ok(count >= this.#highestCount && count <= this.#increments, `${count}, and ${this.#highestCount} was seen`);
+  }
+
+  async #run(number: number, act: (redis: RedisClient) => Promise<void>): Promise<void> {
+    for (let attempt = number; !this.#isStopped; attempt++) {
+      let redis: RedisClient | undefined;
+      try {
+        redis = await RedisClient.connect(this.#addresses[attempt % this.#addresses.length]!);
+        while (!this.#isStopped) await act(redis);
+      } catch (error) {
+        if (error instanceof assert.AssertionError) throw error;
+        await pause(RECONNECT_MILLIS);
+      } finally {
+        redis?.close();
+      }
+    }
+  }
+
+  async #write(redis: RedisClient): Promise<void> {
+    const value = `v${this.#next++}`;
+    const before = this.#highestCount;
+    this.#increments++;
+    await Promise.all([
+      this.#ask(redis, 'RPUSH', 'list', value).then((place) => this.#tell('list', place, value)),
+      this.#ask(redis, 'XADD', 'stream', '*', 'value', value).then((id) => this.#tell('stream', id, value)),
+      this.#ask(redis, 'EVAL', SCRIPT, '0', value).then((reply) =>
+        this.#tell('stamps', ...(reply as [number, string])),
+      ),
+      this.#ask(redis, 'INCR', 'counter').then((count) => {
+        assert.ok(!this.#counts.has(count as number), `two increments gave ${count}`);
+        this.#counts.add(count as number);
+        this.#sawCount(count as number, before + 1);
+      }),
+      ...[['MULTI'], ['INCR', 'left'], ['INCR', 'right'], ['EXEC']].map((words) => this.#ask(redis, ...words)),
+    ]);
+  }
+
+  async #read(redis: RedisClient): Promise<void> {
+    const before = this.#highestCount;
+    const [length, last, count] = (await this.#ask(redis, 'EVAL_RO', LAST, '0')) as [number, string, string | null];
+    if (length > 0) this.#tell('list', length, last);
+    this.#sawCount(Number(count), before);
+  }
+
+  #sawCount(count: number, min: number): void {
+    assert.ok(count >= min, `the counter is ${count}, after it was ${min}`);
+    this.#highestCount = Math.max(this.#highestCount, count);
+  }
+
+  #tell(where: 'list' | 'stream' | 'stamps', key: Reply, value: string): void {
+    assert.equal(this.#told[where].get(`${key}`) ?? value, value, `two values at ${key} in ${where}`);
+    this.#told[where].set(`${key}`, value);
+  }
+
+  async #ask(redis: RedisClient, ...words: readonly string[]): Promise<Reply> {
+    const reply = await redis.call(...words);
+    if (reply instanceof Error) {
+      assert.match(reply.message, /^CLUSTERDOWN/);
+      throw reply;
+    }
+    this.answers++;
+    return reply;
+  }
+}
+
+async function inPieces(ask: (from: number) => Promise<Reply>): Promise<readonly Reply[]> {
+  const all: Reply[] = [];
+  for (;;) {
+    const piece = (await ask(all.length)) as readonly Reply[];
+    if (piece.length === 0) return all;
+    all.push(...piece);
+  }
+}
 
 const ROUNDS = budget(1, 13);
 const ANSWERS_BETWEEN = 8000;

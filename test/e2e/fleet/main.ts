@@ -1,12 +1,121 @@
 /** `npm run e2e -- fleet [PART …]`, as root: `fleet`, `bench`, `tune` and `stress` on three fresh hosts for each part. */
 import assert from 'node:assert/strict';
-import { fiveCommands } from './five-commands.ts';
+import { cpSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { EXIT } from '../../../src/cli/exit-codes.ts';
+import { ROOT } from '../../harness/root.ts';
+import { applyPatches } from '../../sim/mutants/patched-core.ts';
+import { SERVER_MUTANTS } from '../../tools/stress/mutants.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
-import { killedController } from './killed.ts';
-import { liarIsFound, POWER_LOSS } from './liar.ts';
 import { lifecycle } from './lifecycle.ts';
-import { secondsSince } from './operator.ts';
+import { CLUSTER, Operator, secondsSince } from './operator.ts';
 import { isolate } from './shell.ts';
+import { activityOn, everythingOn } from './traces.ts';
+
+// From three fresh hosts to three reports and back, with five commands.
+
+const FIRST_REPORT_SECONDS = 180;
+
+interface BenchReport {
+  readonly steps: readonly { readonly limit: { readonly kind: string } }[];
+}
+
+/** Returns the limit that `bench` has named for its lightest load. */
+async function fiveCommands(hosts: Hosts, stressOptions: string): Promise<string> {
+  const before = await everythingOn(hosts);
+  const operator = new Operator(hosts);
+
+  const began = performance.now();
+  await operator.fleetUp();
+  await operator.run(`bench ${CLUSTER} --seconds 3 --warmup-seconds 1 --out bench.json --html bench.html`);
+  const seconds = secondsSince(began);
+  console.log(`  the first report came after ${seconds} s; the bar is ${FIRST_REPORT_SECONDS} s`);
+  assert.ok(seconds <= FIRST_REPORT_SECONDS);
+  const page = operator.read('bench.html');
+  for (const { name } of hosts.all) assert.ok(page.includes(name), `the report names ${name}`);
+
+  const snippet = await operator.run(`tune ${CLUSTER} --seconds 30`);
+  for (const section of ['[worker]', '[scribe]']) assert.ok(snippet.includes(section), `tune prints ${section}`);
+
+  assert.match(await operator.run(`stress ${CLUSTER} ${stressOptions}`), /^valid$/m);
+
+  await operator.run('fleet down');
+  assert.deepEqual(await everythingOn(hosts), before);
+  console.log('  nothing is left on the hosts');
+  return (JSON.parse(operator.read('bench.json')) as BenchReport).steps[0]!.limit.kind;
+}
+
+// The controller dies in the middle of a tuning, and of a partition. The hosts must put all back by themselves.
+
+const RECOVERY_SECONDS = 60;
+/** Each poll starts several processes, which would else take the processors from the servers. */
+const POLL_MILLIS = 1000;
+
+interface Settings {
+  readonly isHealthy: boolean;
+  /** Of each server that answers. */
+  readonly inForce: readonly string[];
+  readonly overrides: number;
+}
+
+async function settingsOf(operator: Operator): Promise<Settings> {
+  const { code, stdout } = await operator.start(`status ${CLUSTER} --json`, false).finished;
+  const inForce: string[] = [];
+  let overrides = 0;
+  JSON.parse(stdout || '{}', (key, value) => {
+    if (key === 'settings') inForce.push(JSON.stringify(value));
+    if (key === 'override' && value !== null) overrides += 1;
+    return value;
+  });
+  return { isHealthy: code === 0, inForce: inForce.sort(), overrides };
+}
+
+async function killedController(hosts: Hosts): Promise<void> {
+  const operator = new Operator(hosts);
+  await operator.fleetUp();
+  const poll = async () => ({ ...(await settingsOf(operator)), activity: (await activityOn(hosts)).sort() });
+  const before = await poll();
+  assert.ok(before.isHealthy && before.inForce.length === 2 * hosts.all.length, 'status shows all settings');
+
+  async function killDuring(command: string, isUnderWay: () => Promise<boolean>): Promise<void> {
+    const running = operator.start(command);
+    while (!(await isUnderWay())) assert.ok(!running.isOver, `\`${command}\` ended before it could be killed`);
+    await running.kill();
+    const killedAt = performance.now();
+    let now = await poll();
+    for (; !isDeepStrictEqual(now, before) && secondsSince(killedAt) < RECOVERY_SECONDS; now = await poll())
+      await pause(POLL_MILLIS);
+    assert.deepEqual(now, before);
+    console.log(`  killed; all was as before after ${secondsSince(killedAt)} s; the bar is ${RECOVERY_SECONDS} s`);
+  }
+
+  await killDuring(`tune ${CLUSTER} --seconds 30`, async () => (await settingsOf(operator)).overrides > 0);
+  await killDuring(`stress ${CLUSTER} --faults partition`, async () =>
+    (await activityOn(hosts)).some((line) => line.includes(' drop')),
+  );
+}
+
+// A package whose scribes acknowledge before their fsync. `stress` must find it out.
+
+/** The options of `stress` that find it. The real package must be valid with the same. */
+const POWER_LOSS = '--seconds 1 --faults power-loss --allow-reboot';
+
+/** Returns its `scriptorium` script. `fleet up` brings the package that it is run from. */
+function makePackage(folder: string): string {
+  for (const path of ['package.json', 'dist/src']) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
+  for (const path of ['node_modules', 'build']) symlinkSync(join(ROOT, path), join(folder, path));
+  const { patches } = SERVER_MUTANTS.find(({ name }) => name === 'acknowledge before fsync')!;
+  applyPatches(join(folder, 'dist', 'src'), patches);
+  return join(folder, 'dist', 'src', 'cli', 'main.js');
+}
+
+async function liarIsFound(hosts: Hosts): Promise<void> {
+  const operator = new Operator(hosts, makePackage(join(hosts.folder, 'package')));
+  await operator.fleetUp();
+  assert.match(await operator.run(`stress ${CLUSTER} ${POWER_LOSS}`, EXIT.foundWrong), /^invalid$/m);
+}
 
 const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise<void> }>> = {
   commands: { run: async (hosts) => assert.notEqual(await fiveCommands(hosts, '--seconds 1'), 'network') },

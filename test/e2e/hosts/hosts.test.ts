@@ -2,15 +2,154 @@
  * The cluster of docs/guides/several-hosts.md, made by the commands of the
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
-
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { budget } from '../../harness/tier.ts';
 import { isolate } from '../fleet/shell.ts';
-import { Hosts } from './hosts.ts';
-import { NAMINGS, type Naming, Network } from './network.ts';
+import { Guide } from './guide.ts';
+import { type HostNumber, NAMINGS, type Naming, Network } from './network.ts';
+
+// The servers and the program of the guide, each on its host.
+
+const HOSTS: Readonly<Record<string, HostNumber>> = { a: 1, b: 2, c: 3, w1: 11, w2: 12, program: 21 };
+const SCRIBES = ['a', 'b', 'c'];
+const WORKERS = ['w1', 'w2'];
+const PROGRAM = join(import.meta.dirname, 'program.js');
+const ANSWERS = 500;
+
+/** The part of `status --json` that is looked at. */
+interface Status {
+  readonly leader: string | null;
+  readonly scribes: readonly { readonly scribeId: string; readonly state: string; readonly address: string }[];
+  readonly workers: readonly { readonly workerId: string }[];
+}
+
+class Hosts {
+  readonly #network: Network;
+  readonly #guide: Guide;
+  readonly #servers = new Map<string, ServerProcess>();
+
+  constructor(network: Network, disks: string) {
+    this.#network = network;
+    this.#guide = new Guide(network, disks);
+    for (const host of Object.values(HOSTS)) this.#guide.addHost(host);
+  }
+
+  /** Follows the guide to its end. */
+  async start(): Promise<void> {
+    const guide = this.#guide;
+    await guide.operate(...guide.commands('scriptorium init'), ...guide.commands('scp -rC'));
+    for (const id of SCRIBES) await this.#startScribe(id, this.#hasNames ? ' --listen 0.0.0.0:7101' : '');
+    for (const id of WORKERS) {
+      const same = { w1: id, '10.0.0.11': `10.0.0.${HOSTS[id]}` };
+      await guide.operate(...guide.commands('scriptorium certificate worker', same));
+      await guide.operate(...guide.commands('scp -r cluster/cluster.json', same));
+      await this.#serve(id, guide.commands('scriptorium worker', same));
+    }
+    await this.untilAllAnswer();
+    await guide.operate(...guide.commands('scriptorium certificate client'), ...guide.commands('scp -r cluster/shop'));
+    const workers = guide.addressesIn('Client.connect').map((address) => this.#network.translate(address));
+    const program = await ServerProcess.start([guide.path(HOSTS.program!, 'shop-tls'), ...workers], {
+      program: PROGRAM,
+      within: this.#network.on(HOSTS.program!),
+    });
+    this.#servers.set('program', program);
+    await this.moreAnswers();
+  }
+
+  /** Rejects if `check` finds anything. */
+  async check(): Promise<void> {
+    await this.#guide.operate('scriptorium check --cluster cluster/cluster.json');
+  }
+
+  cutOff(id: string): void {
+    this.#network.cutOff(HOSTS[id]!);
+  }
+
+  heal(id: string): void {
+    this.#network.heal(HOSTS[id]!);
+  }
+
+  /** Gives the hosts of these scribes other addresses, and starts them there (docs/operating/moving-a-scribe.md). */
+  async move(...ids: readonly string[]): Promise<void> {
+    for (const id of ids) {
+      await this.#servers.get(id)!.stop();
+      this.#network.move(HOSTS[id]!);
+    }
+    for (const id of ids) await this.#startScribe(id, ` --listen 10.0.0.${HOSTS[id]}:7101`);
+  }
+
+  /** With names, nobody needs to be told. */
+  async tellWhereScribesAre(): Promise<void> {
+    if (this.#hasNames) return;
+    const locations = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
+    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${locations}`);
+  }
+
+  get #hasNames(): boolean {
+    return this.#network.naming === 'names';
+  }
+
+  async leader(): Promise<string> {
+    return await until('a leader', async () => (await this.#status())?.leader ?? undefined);
+  }
+
+  async untilAllAnswer(): Promise<void> {
+    await until('all servers to answer', async () => {
+      const status = await this.#status();
+      const sound = status?.scribes.filter(({ state }) => state === 'ok');
+      return sound?.length === SCRIBES.length && status?.workers.length === WORKERS.length ? true : undefined;
+    });
+  }
+
+  /** Waits until the program got answers to calls that it has made from now on. */
+  async moreAnswers(): Promise<void> {
+    const answers = (): number => Number(this.#servers.get('program')!.output.trim().split('\n').at(-1));
+    const before = answers();
+    await until('answers to the program', () => {
+      if (!this.#servers.get('program')!.running) throw new Error('a call of the program failed');
+      return answers() > before + ANSWERS ? true : undefined;
+    });
+  }
+
+  /** Rejects if a call failed or took effect twice. */
+  async stopProgram(): Promise<void> {
+    const program = this.#servers.get('program')!;
+    program.kill('SIGTERM');
+    const { code } = await program.exited;
+    if (code !== 0) throw new Error(`the program ended with ${code}`);
+  }
+
+  output(): string {
+    return [...this.#servers].map(([id, { output }]) => `--- ${id}\n${output}`).join('\n');
+  }
+
+  async end(): Promise<void> {
+    await Promise.all([...this.#servers.values()].map((server) => server.killHard()));
+  }
+
+  async #startScribe(id: string, more = ''): Promise<void> {
+    await this.#serve(id, this.#guide.commands('scriptorium scribe', { 'scriptorium/a': `scriptorium/${id}` }), more);
+  }
+
+  async #serve(id: string, [command]: readonly string[], more = ''): Promise<void> {
+    const asked = `${command}${more}`;
+    // Where the own name leads to the own machine only, as docs/operating/deployment.md says.
+    const everywhere = asked.replace(/--listen (10\S+):(\d+)/, '--listen 0.0.0.0:$2 --advertise $1:$2');
+    this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, this.#hasNames ? everywhere : asked));
+  }
+
+  async #status(): Promise<Status | undefined> {
+    const command = 'scriptorium status --cluster cluster/cluster.json --json';
+    const printed = await this.#guide.operate(command).catch(() => undefined);
+    return printed === undefined ? undefined : (JSON.parse(printed) as Status);
+  }
+}
 
 const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
 if (!skip) await isolate(import.meta.filename);

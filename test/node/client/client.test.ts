@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { MembershipChange } from '../../../src/core/membership.ts';
-import { Calls } from '../../../src/node/client/calls.ts';
+import { Backoff, Calls } from '../../../src/node/client/calls.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
 import type { Proposed } from '../../../src/node/client/results.ts';
@@ -382,4 +382,54 @@ describe('a client', () => {
     controller.abort();
     await assert.rejects(abandoned, { code: 'ABORTED', outcome: 'unknown' });
   });
+});
+
+// A client keeps to the cluster that answered first, whoever gets the addresses of its workers.
+
+const OTHER = 'd2'.repeat(16);
+
+async function answerStatus(worker: ScriptedWorker, status: string): Promise<void> {
+  const { request, answer } = await worker.request();
+  answer({ kind: 'statusReply', request: request.request, status });
+}
+
+test('after a restore at the same address, an old client is told so', async () => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  await using client = await Client.connect({ workers: [worker.address] });
+  await Promise.all([client.status(), answerStatus(worker, 'old')]);
+  worker.clusterId = OTHER;
+  worker.dropLinks();
+  await assert.rejects(client.status(), { code: 'WRONG_CLUSTER', outcome: 'not-executed' });
+});
+
+test('a learned address that another cluster has is not used, and ends no call', async () => {
+  await using own = await ScriptedWorker.start();
+  await using foreign = await ScriptedWorker.start();
+  foreign.clusterId = OTHER;
+  foreign.welcomeAll();
+  void answerStatus(foreign, 'foreign');
+  own.tellOf([foreign.address]);
+  await using client = await Client.connect({ workers: [own.address] });
+  await Promise.all([client.status(), own.greeting().then((welcome) => welcome()), answerStatus(own, 'own')]);
+  own.dropLinks();
+  const asked = client.status({ deadlineMillis: 60_000 });
+  await Promise.race([asked, foreign.parting()]);
+  own.welcomeAll();
+  void answerStatus(own, 'own');
+  assert.equal(await asked, 'own');
+});
+
+// The pause before a call is tried again.
+
+test('calls that fail together get a short pause, and it grows only if they fail again', () => {
+  let now = 0;
+  const backoff = new Backoff({ now: () => now });
+  const longestOfMany = (): number => Math.max(...Array.from({ length: 100 }, () => backoff.next()));
+  assert.ok(longestOfMany() < 3);
+  for (let round = 0; round < 10; round += 1) now += 2 * longestOfMany();
+  const longest = longestOfMany();
+  assert.ok(longest >= 12.5 && longest < 37.5, `${longest}`);
+  backoff.reset();
+  assert.ok(longestOfMany() < 3);
 });

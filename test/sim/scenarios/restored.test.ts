@@ -1,11 +1,11 @@
 /** A quorum of disks is put back on old copies, many times over. */
-
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { outcomesOf } from '../scene.ts';
 import { runRestored, VARIANTS, type Way } from './restored.ts';
+import { runRolledBack } from './rolled-back.ts';
 
 const SEEDS = budget(8, 100);
 
@@ -19,3 +19,10 @@ for (const way of VARIANTS)
     const losing = outcomesOf(SEEDS, (seed) => runRestored(seed, realCores, way)).filter((lost) => lost > 0).length;
     assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
   });
+
+// A scribe that comes back on an old copy of its disk, many times over.
+
+test(`S40 R26: in ${SEEDS} seeds a disk that went back counts for nothing from then on, and is reported`, () => {
+  const losing = outcomesOf(SEEDS, (seed) => runRolledBack(seed, realCores)).filter((lost) => lost > 0).length;
+  assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
+});

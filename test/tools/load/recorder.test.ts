@@ -1,6 +1,7 @@
 /** What a recorder makes of acknowledgements at known times. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { LatencyHistogram } from '../../../src/tools/load/latencies.ts';
 import { type Recorded, Recorder } from '../../../src/tools/load/recorder.ts';
 
 const near = (actual: number, expected: number): void =>
@@ -76,4 +77,18 @@ describe('the recorder', () => {
     assert.deepEqual(finished(recorder, 1).errors, { NO_LEADER: 2, CONNECTION_LOST: 1 });
     assert.equal(finished(recorder, 1).latencyMicros.max, 0);
   });
+});
+
+// Latencies are counted without the library, and must land in the buckets that it would choose.
+
+test('the histogram is the same as if the library had recorded each latency', () => {
+  const [ours, library] = [new LatencyHistogram(), new LatencyHistogram()];
+  const edges = Array.from({ length: 28 }, (_, bit) => [-1, 0, 1].map((beside) => 2 ** (bit + 1) + beside));
+  const between = Array.from({ length: 2000 }, (_, step) => Math.round(1.01 ** step));
+  for (const [at, micros] of [...edges.flat(), ...between, 600_000_000].entries()) {
+    ours.record(micros / 1000);
+    library.histogram.recordValue(micros);
+    if (at % 500 === 0) assert.equal(ours.count, at + 1);
+  }
+  assert.equal(ours.encoded(), library.encoded());
 });

@@ -1,11 +1,16 @@
 /** What `tune` concludes from figures: made-up ones, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/median.ts';
+import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
-import { judge, loadsFor } from '../../../src/tools/tune/tune.ts';
+import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
+import type { Subject } from '../../../src/tools/tune/subject.ts';
+import { judge, loadsFor, type TuneReport, tune } from '../../../src/tools/tune/tune.ts';
 import { diskInWords } from '../../../src/tools/tune/words.ts';
 
 /** A load whose percentiles are all `millis`, but the median, which is half of it. */
@@ -103,4 +108,69 @@ describe('tune', () => {
     assert.equal(judge([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds prove nothing');
     assert.equal(judge([]).kind, 'unsure');
   });
+});
+
+// `tune` keeps what it has measured when its subject fails.
+
+const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
+
+/** Tunes a subject that answers at once, and fails after it has been prepared for so many windows. */
+function tuneFailingAfter(windows: number, failures: unknown[]): Promise<TuneReport> {
+  let prepared = 0;
+  const subject: Subject = {
+    kind: 'cluster',
+    system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null },
+    settings: [{ option: 'maxBatchesInFlight', value: 1 }],
+    async prepare() {
+      prepared += 1;
+      if (prepared > windows) throw FULL;
+      return { caller: () => () => setImmediate(), acknowledged: () => {} };
+    },
+    close: async () => {},
+  };
+  return tune({
+    subject,
+    goal: null,
+    valueBytes: 256,
+    seconds: 20,
+    signal: new AbortController().signal,
+    onProgress: () => {},
+    onFailure: (error) => failures.push(error),
+  });
+}
+
+test('a failure ends tuning with a report of the loads that were measured', async () => {
+  const failures: unknown[] = [];
+  const { points, isComplete, abRun } = await tuneFailingAfter(3, failures); // the first window warms up
+  assert.deepEqual(points.map(({ outstanding }) => outstanding).toSorted(), [1, 2]);
+  assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
+});
+
+test('a failure before the first result is the error of tuning', async () => {
+  await assert.rejects(tuneFailingAfter(0, []), FULL);
+});
+
+// The table of settings must not give a second figure for what the report has said already.
+
+const steady = (throughput: number, micros: number): Point => ({
+  outstanding: 8,
+  batch: 1,
+  throughput,
+  latencyMicros: { p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },
+});
+
+test('settings are shown against the defaults, and the best with its second measurement', () => {
+  const [few, many] = [1, 64].map((value) => ({ option: 'maxBatchesInFlight', value }) as const);
+  const { rows } = settingsTableOf({
+    settings: [
+      { setting: null, point: steady(1000, 100) },
+      { setting: few!, point: steady(500, 200) },
+      { setting: many!, point: steady(2000, 100) },
+    ],
+    abRun: { setting: many!, verdict: { kind: 'behind', ratio: { median: 1.1, min: 1.02, max: 1.2 } } },
+  });
+  assert.deepEqual(rows, [
+    ['maxBatchesInFlight 1', '−50 %', '+100 %', '+100 %', 'rough'],
+    ['maxBatchesInFlight 64', '+10 %', '0 %', '0 %', '+2 % to +20 %'],
+  ]);
 });

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
+import { decodeOutcomes, encodeCalls, TYPED_COMMAND } from '../../../../src/apps/typed/format/calls.ts';
+import { decodeValue, encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
+import { defineMachine } from '../../../../src/machine.ts';
 
 type Bag = Record<string, unknown>;
 
@@ -153,4 +155,24 @@ test('one huge Map comes in small pieces, between which views may run and transa
   snapshot.next();
   store.transact((state) => state.delete(0));
   assert.throws(() => snapshot.next(), /changed while its snapshot/);
+});
+
+test('inside a machine, structuredClone copies a part of the state', () => {
+  const machine = defineMachine({
+    name: 'carts',
+    state: () => ({ cart: { items: new Map([['tea', 1]]), since: new Date(5) } }),
+    commands: (command) => ({
+      empty: command((state) => {
+        const before = structuredClone(state.cart);
+        state.cart.items.clear();
+        return before;
+      }),
+    }),
+  })(undefined);
+  const call = encodeCalls(TYPED_COMMAND.calls, [{ name: 'empty', key: '', input: encodeValue(undefined) }]);
+  const result = machine.apply(call, { index: 1, term: 1, timestampMillis: 0, random: () => 0 })!;
+  assert.deepEqual(decodeValue(decodeOutcomes(result, 1)[0]!.value), {
+    items: new Map([['tea', 1]]),
+    since: new Date(5),
+  });
 });

@@ -1,14 +1,14 @@
-/**
- * Histories of changing members in virtual time: adds, removals, replacements, lost disks, and leaders that crash at every
- * step of a change, under partitions; in a fifth of them by quorums that are no majorities and change too. Covers P21, P27–P29.
- */
-
+/** Runs in which the members or the leader change all the time. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { checkSeeds, timesReached } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
+
+// Histories of changing members in virtual time: adds, removals, replacements, lost disks, and leaders that crash at
+// every step of a change, under partitions; in a fifth of them by quorums that are no majorities and change too. Covers
+// P21, P27–P29.
 
 const HISTORIES = budget(100, 300);
 
@@ -39,4 +39,17 @@ describe('membership', () => {
       assert.equal(again.fingerprint, results[seed - 1]?.fingerprint);
     }
   });
+});
+
+// Leadership handed over many times over, with every invariant of the usual runs.
+
+const SEEDS = budget(20, 300);
+
+test(`P38: in ${SEEDS} seeds every transfer ends in time, by another leader or by the old one going on`, (context) => {
+  const results = checkSeeds(SEEDS, 'transfers');
+  for (const outcome of ['done', 'kept', 'refused']) {
+    const times = timesReached(results, `transfer ${outcome}`);
+    assert.ok(times > SEEDS / 4, `too few were ${outcome}`);
+    context.diagnostic(`${outcome} ${times}`);
+  }
 });
