@@ -8,16 +8,14 @@ import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { budget } from '../harness/tier.ts';
-import { type Fault, killLeader, survive } from './survive.ts';
+import { type Fault, idsOf, killLeader, restart, survive } from './survive.ts';
 
 /** How often something is killed: in a soak, more often. */
 const ROUNDS = budget(2, 10);
 const FEWER = budget(2, 5);
 
 async function killAndRestart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
-  await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));
-  await Promise.all(scribes.map((id) => cluster.startScribe(id)));
-  await Promise.all(workers.map((id) => cluster.startWorker(id)));
+  await restart(cluster, scribes, workers);
   await cluster.leader();
 }
 
@@ -37,7 +35,6 @@ async function stopLeader(cluster: Cluster): Promise<boolean> {
 const killScribe: Fault = (cluster, round) =>
   killAndRestart(cluster, [cluster.scribes[round % cluster.scribes.length]!.id], []);
 
-const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 const killWorkers: Fault = (cluster) => killAndRestart(cluster, [], idsOf(cluster.workers));
 
 async function stopLeaders(context: TestContext, options: ClusterOptions): Promise<void> {

@@ -20,7 +20,7 @@ import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
-import { eightClients } from './survive.ts';
+import { eightClients, idsOf, restart } from './survive.ts';
 
 /** In a round, after each fault has come once. */
 const RANDOM_FAULTS = budget(0, 8);
@@ -30,14 +30,6 @@ const DISK_MEBIBYTES = budget(512, 32 * 1024);
 const SMALL_SEGMENTS = ['--segment-mebibytes', '16'];
 
 type Fault = (cluster: Cluster, random: Random, disk: LoopDisk) => Promise<void>;
-
-async function restart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
-  await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));
-  await Promise.all(scribes.map((id) => cluster.startScribe(id)));
-  await Promise.all(workers.map((id) => cluster.startWorker(id)));
-}
-
-const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 
 async function crowd(address: string): Promise<Socket> {
   const split = address.lastIndexOf(':');

@@ -29,8 +29,8 @@ describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, ()
   test('all of them apply everything through kill -9 of the leader (P24)', (context) =>
     survive(
       context,
-      async (cluster, round) => {
-        await killLeader(cluster, round);
+      async (cluster) => {
+        await killLeader(cluster);
         await allApply(cluster);
       },
       budget(1, 3),

@@ -18,12 +18,21 @@ const WRITES_BETWEEN = 100;
 
 export type Fault = (cluster: Cluster, round: number) => Promise<void>;
 
-export const killLeader: Fault = async (cluster) => {
+export const killLeader = async (cluster: Cluster): Promise<void> => {
   const { id } = await cluster.leader();
   await cluster.process(id).killHard();
   await cluster.leader([id]);
   await cluster.startWorker(id);
 };
+
+/** Kills all of them at once, and starts them again. */
+export async function restart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
+  await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));
+  await Promise.all(scribes.map((id) => cluster.startScribe(id)));
+  await Promise.all(workers.map((id) => cluster.startWorker(id)));
+}
+
+export const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 
 export class PacedLoad extends Load {
   readonly #throttle: Throttle;

@@ -1,7 +1,9 @@
 /** What all states of one exploration share: the machines under test, who takes part, timing, and how far to go. */
+
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration, Quorums } from '../../src/core/types.ts';
+import { WORKER_OPTIONS } from '../core/worker/bench.ts';
 import type { Cores } from '../sim/cores.ts';
 import { Letters } from './letters.ts';
 import { describeConfiguration, LogNodes } from './log-nodes.ts';
@@ -27,20 +29,10 @@ export interface Bounds {
 }
 
 export const OPTIONS: WorkerOptions = Object.freeze({
+  ...WORKER_OPTIONS,
   heartbeatMillis: 10,
   electionTimeoutMinMillis: 15,
   electionTimeoutMaxMillis: 15,
-  hearingMillis: 0,
-  termSpread: 1,
-  leaseMillis: 0,
-  clockDrift: 0,
-  windowBytes: 1 << 20,
-  maxInflightMessages: 64,
-  maxInflightBytes: 1 << 20,
-  firstInflightBytes: 1 << 20,
-  maxAppendBytes: 1 << 20,
-  maxFedLearners: 64,
-  maxUnappliedBytes: 1 << 20,
 });
 
 export class Setting {

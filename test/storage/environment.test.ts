@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { freshJournal, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { formattedDirectory, freshJournal, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 const HOLDER = join(import.meta.dirname, 'holder.js');
@@ -137,8 +137,7 @@ const limited = (directory: string, limit: string): { status: number | null; std
   });
 
 test('S28: a limit on the length of files (EFBIG) is an error with a code, and the directory stays as good as it was', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   // Half a segment, in blocks of 512 bytes: the next one cannot be made.
   const { status, stderr } = limited(directory, `ulimit -f ${SEGMENT_BYTES / 512 / 2}`);
   assert.notEqual(status, 0);
@@ -149,8 +148,7 @@ test('S28: a limit on the length of files (EFBIG) is an error with a code, and t
 });
 
 test('S28: no descriptors left (EMFILE) is an error with a code, and none is lost over many tries', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   const script = `
     const { openSync, readdirSync, closeSync } = await import('node:fs');
     const { Journal } = await import(process.argv[1]);

@@ -6,7 +6,7 @@ import { Worker } from 'node:worker_threads';
 import { collectGarbage } from '../../src/node/machine/memory/collect-garbage.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { formattedDirectory, freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 test('S54: batches that are overwritten, detached and collected right after append are stored as they were', async () => {
   const directory = temporaryDirectory();
@@ -89,8 +89,7 @@ test('S55: threads that exit, throw or end their code in the middle of writing l
 });
 
 test('S55: an environment that ends while journals are being made, opened and looked at ends cleanly', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   for (let round = 0; round < 5; round++) {
     const worker = new Worker(new URL('./starting-thread.js', import.meta.url), {
       workerData: { directory, fresh: temporaryDirectory() },

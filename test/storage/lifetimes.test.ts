@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
+import { formattedDirectory, freshJournal, makeBatch, TestJournal } from './temporary.ts';
 
 function startHolder(directory: string, mode: string): { child: ChildProcess; lines: AsyncIterator<string> } {
   const child = spawn(process.execPath, [join(import.meta.dirname, 'holder.js'), directory, mode], {
@@ -17,8 +17,7 @@ function startHolder(directory: string, mode: string): { child: ChildProcess; li
 }
 
 test('S41 S42: a second process is refused naming the first, and welcome as soon as that one was killed', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   const { child, lines } = startHolder(directory, 'hold');
   assert.equal((await lines.next()).value, 'open');
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {
@@ -35,8 +34,7 @@ test('S41 S42: a second process is refused naming the first, and welcome as soon
 for (const mode of ['append', 'exit'] as const) {
   const end = mode === 'append' ? 'kill -9' : 'process.exit';
   test(`S46 S55: after ${end} in the middle of appending, everything that was durable is there`, async () => {
-    const directory = temporaryDirectory();
-    await (await freshJournal(directory)).journal.close();
+    const directory = await formattedDirectory();
     for (let round = 0; round < 3; round++) {
       const { child, lines } = startHolder(directory, mode);
       const ended = once(child, 'exit');
@@ -58,8 +56,7 @@ for (const mode of ['append', 'exit'] as const) {
 }
 
 test('S55: a worker thread that is terminated while it appends and reads leaves a consistent journal', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   for (let round = 0; round < 5; round++) {
     const worker = new Worker(new URL('./appending-thread.js', import.meta.url), { workerData: directory });
     let durable = 0;

@@ -7,7 +7,7 @@ import { DurableLog } from '../../src/storage/durable-log.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { mount, mountMemory } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { formattedDirectory, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 
@@ -194,8 +194,7 @@ test('S27: more than a segment holds is taken as a whole, or not at all if the d
 });
 
 test('S33: a read-only file system is refused by name, and can still be inspected', async (context) => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   if (!mount(context, directory, '--bind', directory)) return;
   execFileSync('mount', ['-o', 'remount,ro,bind', directory]);
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { formattedDirectory, freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const FIRST = 'segment-0000000000000001.log';
 /** Behind the headers and the room for a checksum of every sector. */
@@ -26,8 +26,7 @@ const TMPFS_MAGIC = 0x01021994;
 const hasTmpfs = existsSync('/dev/shm') && statfsSync('/dev/shm').type === TMPFS_MAGIC;
 
 test('S04 S05: a directory of another cluster, scribe or storage is refused, both named', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   const other = 'ab'.repeat(16);
   for (const [key, value] of [
     ['clusterId', other],
@@ -111,8 +110,7 @@ test('S32: a file system without direct I/O is refused by name, unless buffering
 });
 
 test('S28: refusals leave no file open', async () => {
-  const directory = temporaryDirectory();
-  await (await freshJournal(directory)).journal.close();
+  const directory = await formattedDirectory();
   const identity = { ...IDENTITY, scribeId: 'scribe-2' };
   const path = join(directory, FIRST);
   const bytes = readFileSync(path);

@@ -1,6 +1,8 @@
 /** Journals for tests, and batches to put into them. */
+
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { Journal, type JournalIdentity, type JournalOptions } from '../../src/storage/journal.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 /** The smallest segments there are: tests make many. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
@@ -97,4 +99,11 @@ export async function freshJournal(
 ): Promise<TestJournal> {
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, ...format });
   return TestJournal.open(directory);
+}
+
+/** A new directory with an empty journal, which is closed. */
+export async function formattedDirectory(): Promise<string> {
+  const directory = temporaryDirectory();
+  await (await freshJournal(directory)).journal.close();
+  return directory;
 }

@@ -2,9 +2,11 @@
  * Where transcripts are played: real machines, a clock that moves when told to, and letters that lie where they were sent until
  * somebody delivers, loses, delays or repeats them. Nothing happens by itself, so a transcript says every cause of what it shows.
  */
+
 import type { Send, WorkerOptions } from '../../src/core/effects.ts';
 import type { Message } from '../../src/core/messages.ts';
 import type { Batch, Configuration } from '../../src/core/types.ts';
+import { WORKER_OPTIONS } from '../core/worker/bench.ts';
 import { type Cores, realCores } from '../sim/cores.ts';
 import { type LogNode, LogTree } from '../sim/log-tree.ts';
 import { describeMessage } from '../sim/trace.ts';
@@ -27,20 +29,8 @@ export class Stage {
   readonly tree = new LogTree();
   readonly actors = new Map<string, Actor>();
   options: WorkerOptions = {
-    heartbeatMillis: 50,
-    electionTimeoutMinMillis: 150,
-    electionTimeoutMaxMillis: 300,
-    hearingMillis: 0,
-    termSpread: 1,
-    leaseMillis: 0,
-    clockDrift: 0,
-    windowBytes: 1 << 20,
-    maxInflightMessages: 64,
-    maxInflightBytes: 1 << 20,
-    firstInflightBytes: 1 << 20,
+    ...WORKER_OPTIONS,
     maxAppendBytes: 1 << 16,
-    maxFedLearners: 64,
-    maxUnappliedBytes: 1 << 20,
   };
   /** What the command under way has shown. */
   lines: string[] = [];

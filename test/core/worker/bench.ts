@@ -10,6 +10,24 @@ export const configuration = {
   scribes: SCRIBES.map((name) => ({ scribeId: name, storageUuid: name, address: `${name}:1` })),
 };
 
+/** Usual timeouts, and limits that a test meets only if it lowers them. */
+export const WORKER_OPTIONS: WorkerOptions = {
+  heartbeatMillis: 50,
+  electionTimeoutMinMillis: 150,
+  electionTimeoutMaxMillis: 300,
+  hearingMillis: 0,
+  termSpread: 1,
+  leaseMillis: 0,
+  clockDrift: 0,
+  windowBytes: 1 << 20,
+  maxInflightMessages: 64,
+  maxInflightBytes: 1 << 20,
+  firstInflightBytes: 1 << 20,
+  maxAppendBytes: 1 << 20,
+  maxFedLearners: 64,
+  maxUnappliedBytes: 1 << 20,
+};
+
 export const batch = (firstIndex: number, term: number, kind: Batch['kind'] = 'command', count = 1): Batch => ({
   kind,
   term,
@@ -57,19 +75,13 @@ export class Bench {
       identity: { workerId: 'w', incarnation: 'w1', address: 'w:1' },
       configuration: { id: at(1, 1), configuration },
       options: {
-        heartbeatMillis: 50,
-        electionTimeoutMinMillis: 150,
+        ...WORKER_OPTIONS,
         leaseMillis,
         clockDrift: 0.05,
-        electionTimeoutMaxMillis: 300,
-        hearingMillis: 0,
-        termSpread: 1,
         windowBytes: 1000,
         maxInflightMessages: 8,
         maxInflightBytes: 1000,
-        firstInflightBytes: 1 << 20,
         maxAppendBytes: 1000,
-        maxFedLearners: 64,
         maxUnappliedBytes: 1000,
         ...options,
       },

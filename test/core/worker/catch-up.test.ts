@@ -291,6 +291,12 @@ describe('a worker that is far behind', () => {
     [C]: new Donor('c', batches),
   });
 
+  const fetching = () => {
+    const reader = new Reader();
+    const [read] = reader.fetch('a', end) as [Asked];
+    return { reader, donors: donorsOf(LONG), read };
+  };
+
   for (const newestFirst of [false, true]) {
     test(`R6: reads stripes from all who have them and joins them in order, the ${newestFirst ? 'newest' : 'oldest'} answered first`, () => {
       const reader = new Reader();
@@ -315,9 +321,7 @@ describe('a worker that is far behind', () => {
   });
 
   test('R16: lets no more wait than that again, however long what comes before them takes', () => {
-    const reader = new Reader();
-    const donors = donorsOf(LONG);
-    const [read] = reader.fetch('a', end) as [Asked];
+    const { reader, donors, read } = fetching();
     const [head, ...open] = asked(reader.answer(read, donors[A]));
     let reads = 1 + open.length;
     for (let next = open.pop(); next !== undefined; next = open.pop()) {
@@ -334,9 +338,7 @@ describe('a worker that is far behind', () => {
   });
 
   test('R18: is told the term of an entry that lies ahead by whom it named a wrong one to', () => {
-    const reader = new Reader();
-    const donors = donorsOf(LONG);
-    const [read] = reader.fetch('a', end) as [Asked];
+    const { reader, donors, read } = fetching();
     const [, stripe] = asked(reader.answer(read, donors[A])) as [Asked, Asked];
     assert.deepEqual(stripe.read.prev, at(24, 5));
     const [again] = asked(reader.answer(stripe, donors[B])) as [Asked];
@@ -345,9 +347,7 @@ describe('a worker that is far behind', () => {
   });
 
   test('P15 R6: does not join a stripe of another log, whatever it was told of it', () => {
-    const reader = new Reader();
-    const donors = donorsOf(LONG);
-    const [read] = reader.fetch('a', end) as [Asked];
+    const { reader, donors, read } = fetching();
     const stripes = asked(reader.answer(read, donors[A]));
     const wrong = stripes.find(({ read: { prev } }) => sameId(prev, at(24, 5))) as Asked;
     const other = new Donor('other', log([...Array(7).fill(1), ...Array(43).fill(5)], 3));
@@ -376,9 +376,7 @@ describe('a worker that is far behind', () => {
   });
 
   test('P15: goes on with the others when one of them is lost', () => {
-    const reader = new Reader();
-    const donors = donorsOf(LONG);
-    const [read] = reader.fetch('a', end) as [Asked];
+    const { reader, donors, read } = fetching();
     const stripes = asked(reader.answer(read, donors[A]));
     const open = [...stripes.filter(({ to }) => to !== B), ...asked(reader.lose(B))];
     const counts = reader.finish(open, donors);

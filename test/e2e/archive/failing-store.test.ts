@@ -20,6 +20,7 @@ import { S3_ERRORS, type S3Fault, S3Proxy } from '../../harness/s3-proxy.ts';
 import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget } from '../../harness/tier.ts';
+import { killLeader } from '../survive.ts';
 
 const AWAY_MILLIS = budget(1000, 60_000);
 const PHASE_MILLIS = budget(500, 10_000);
@@ -177,10 +178,7 @@ async function writeWhile(cluster: Cluster, load: ChainLoad, store: FailingStore
 /** The next leader must find the end of the archive through the errors, and may write entries a second time. */
 async function replaceLeader(cluster: Cluster, load: ChainLoad, store: FailingStore): Promise<void> {
   store.set('erring');
-  const { id } = await cluster.leader();
-  await cluster.process(id).killHard();
-  await cluster.leader([id]);
-  await cluster.startWorker(id);
+  await killLeader(cluster);
   await pause(PHASE_MILLIS);
   store.set('good');
   await archived(cluster, load.lastIndex);

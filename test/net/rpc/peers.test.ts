@@ -5,11 +5,6 @@ import { Peers } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 
-async function answerWith(worker: ScriptedWorker, term: number): Promise<void> {
-  const { request, answer } = await worker.request();
-  answer({ kind: 'statusReply', request: request.request, status: { term } });
-}
-
 const termsOf = async (asked: ReturnType<Peers['workers']>): Promise<number[]> =>
   (await asked).map(({ status }) => status.term);
 
@@ -30,13 +25,12 @@ function manualClock() {
 }
 
 test('a server is asked over one link, however often it is named, until nobody has asked for long', async () => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const clock = manualClock();
   const peers = new Peers(ANYBODY, undefined, clock);
   for (const term of [1, 2]) {
     const asked = peers.workers([worker.address, worker.address]);
-    await answerWith(worker, term);
+    await worker.answerStatus({ term });
     assert.deepEqual(await termsOf(asked), [term]);
   }
   assert.equal(worker.greetings, 1);
@@ -56,9 +50,8 @@ test('a link that opens after the end is closed', async () => {
 });
 
 test('a silent server is waited for once, and then delays nobody', async (context) => {
-  await using quick = await ScriptedWorker.start();
+  await using quick = await ScriptedWorker.welcoming();
   await using silent = await ScriptedWorker.start();
-  quick.welcomeAll();
   const clock = manualClock();
   const peers = new Peers(ANYBODY, undefined, clock);
   context.after(() => peers.close());
@@ -67,18 +60,17 @@ test('a silent server is waited for once, and then delays nobody', async (contex
   clock.fire(1000);
   assert.deepEqual(await first, []);
   const second = peers.workers([silent.address, quick.address]);
-  await answerWith(quick, 7);
+  await quick.answerStatus({ term: 7 });
   assert.deepEqual(await termsOf(second), [7]);
 });
 
 test('what a server said before it fell silent is not told again', async (context) => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const clock = manualClock();
   const peers = new Peers(ANYBODY, undefined, clock);
   context.after(() => peers.close());
   const first = peers.workers([worker.address]);
-  await answerWith(worker, 1);
+  await worker.answerStatus({ term: 1 });
   await first;
   const second = peers.workers([worker.address]);
   await worker.request();
@@ -87,13 +79,12 @@ test('what a server said before it fell silent is not told again', async (contex
 });
 
 test('a poll has another link than a call, whose outcome is unknown if the pool closes', async () => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const peers = new Peers(ANYBODY, undefined, manualClock());
   const call = peers.at([worker.address])[0]!.call({ kind: 'holdPacks' });
   await worker.request();
   const asked = peers.workers([worker.address]);
-  await answerWith(worker, 1);
+  await worker.answerStatus({ term: 1 });
   await asked;
   peers.close();
   await assert.rejects(call, { code: 'CONNECTION_LOST', outcome: 'unknown' });

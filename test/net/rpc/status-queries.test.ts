@@ -18,8 +18,7 @@ test('whoever waits for a leader may stop waiting', async () => {
 
 /** A worker that reads its log again and takes two status requests for each entry; it leads at the last of them. */
 async function replayingWorker(entries: number): Promise<ScriptedWorker> {
-  const worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  const worker = await ScriptedWorker.welcoming();
   const answerAll = async (asked = 0): Promise<void> => {
     const { request, answer } = await worker.request();
     const appliedIndex = Math.min(entries, Math.floor(asked / 2));
@@ -60,16 +59,14 @@ test('a worker that does not move is given up', async () => {
 });
 
 test('a server whose status makes no sense counts as unreachable', async () => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const lacking = [
     { ...madeUpWorker({}), history: undefined },
     { ...madeUpScribe({}), host: undefined },
   ];
   for (const status of [null, 5, {}, ...lacking]) {
     const polled = new ClusterWatch().poll({ scribes: [], workers: [worker.address] });
-    const { request, answer } = await worker.request();
-    answer({ kind: 'statusReply', request: request.request, status });
+    await worker.answerStatus(status);
     assert.deepEqual((await polled).unreachableWorkers, [worker.address]);
   }
 });

@@ -50,19 +50,17 @@ describe('a client', () => {
   });
 
   test('N05: results that are not those of the proposal leave its outcome unknown', async () => {
-    await using worker = await ScriptedWorker.start();
+    await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const proposed = client.propose(bytes('command'));
-    worker.welcomeAll();
     const { request, answer } = await worker.request();
     answer({ kind: 'proposed', request: request.request, firstIndex: 5, count: 2, results: nothing(2) });
     await assert.rejects(proposed, { code: 'BAD_FRAME', outcome: 'unknown' });
   });
 
   test('C01: a command whose answer was lost is sent again with the same number, and has the index of its first answer', async () => {
-    await using worker = await ScriptedWorker.start();
+    await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
-    worker.welcomeAll();
     const proposed = client.propose(bytes('command'));
     const lost = await worker.request();
     worker.dropLinks();
@@ -76,9 +74,8 @@ describe('a client', () => {
 
   test('C12: a command whose answer was lost is never called not executed, whatever refuses it later', async () => {
     for (const code of ['BAD_OPTION', 'HALTED', 'NO_LEADER'] as const) {
-      await using worker = await ScriptedWorker.start();
+      await using worker = await ScriptedWorker.welcoming();
       await using client = await Client.connect({ workers: [worker.address] });
-      worker.welcomeAll();
       const proposed = client.propose(bytes('command'), { deadlineMillis: 300 });
       await worker.request();
       worker.dropLinks();
@@ -103,9 +100,8 @@ describe('a client', () => {
   });
 
   test('C03: a session that the workers have forgotten is not used again', async () => {
-    await using worker = await ScriptedWorker.start();
+    await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
-    worker.welcomeAll();
     const forgotten = client.propose(bytes('one'));
     const first = await worker.request();
     const results = Buffer.from([4, 0, 0, 0, 0]);
@@ -161,19 +157,17 @@ describe('a client', () => {
   });
 
   test('M06: a query that a state machine may have died of is not asked again', async () => {
-    await using worker = await ScriptedWorker.start();
+    await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const read = client.read(bytes('query'));
-    worker.welcomeAll();
     const { request, answer } = await worker.request();
     answer({ ...FAILURE, request: request.request, code: 'STATE_MACHINE_FAILED', outcome: 'unknown' });
     await assert.rejects(read, { code: 'STATE_MACHINE_FAILED' });
   });
 
   test('calls with different deadlines share a frame, but not with those that pass a full leader', async () => {
-    await using worker = await ScriptedWorker.start();
+    await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
-    worker.welcomeAll();
     await client.ready();
     const calls = { one: { deadlineMillis: 50_000 }, two: { deadlineMillis: 60_000 }, delete: { evenIfFull: true } };
     for (const [name, options] of Object.entries(calls)) client.propose(bytes(name), options).catch(() => {});
@@ -215,11 +209,10 @@ describe('a client', () => {
   });
 
   test('C09: a leader that answers late is gone to when it does, and others are asked meanwhile', async () => {
-    await using other = await ScriptedWorker.start();
+    await using other = await ScriptedWorker.welcoming();
     await using leader = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [other.address] });
     const proposed = client.propose(bytes('command'), { deadlineMillis: 60_000 });
-    other.welcomeAll();
     const refuse = async (): Promise<void> => {
       const { request, answer } = await other.request();
       answer({ ...FAILURE, request: request.request, code: 'NOT_LEADER', leader: leader.address });
@@ -388,16 +381,10 @@ describe('a client', () => {
 
 const OTHER = 'd2'.repeat(16);
 
-async function answerStatus(worker: ScriptedWorker, status: string): Promise<void> {
-  const { request, answer } = await worker.request();
-  answer({ kind: 'statusReply', request: request.request, status });
-}
-
 test('after a restore at the same address, an old client is told so', async () => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   await using client = await Client.connect({ workers: [worker.address] });
-  await Promise.all([client.status(), answerStatus(worker, 'old')]);
+  await Promise.all([client.status(), worker.answerStatus('old')]);
   worker.clusterId = OTHER;
   worker.dropLinks();
   await assert.rejects(client.status(), { code: 'WRONG_CLUSTER', outcome: 'not-executed' });
@@ -408,15 +395,15 @@ test('a learned address that another cluster has is not used, and ends no call',
   await using foreign = await ScriptedWorker.start();
   foreign.clusterId = OTHER;
   foreign.welcomeAll();
-  void answerStatus(foreign, 'foreign');
+  void foreign.answerStatus('foreign');
   own.tellOf([foreign.address]);
   await using client = await Client.connect({ workers: [own.address] });
-  await Promise.all([client.status(), own.greeting().then((welcome) => welcome()), answerStatus(own, 'own')]);
+  await Promise.all([client.status(), own.greeting().then((welcome) => welcome()), own.answerStatus('own')]);
   own.dropLinks();
   const asked = client.status({ deadlineMillis: 60_000 });
   await Promise.race([asked, foreign.parting()]);
   own.welcomeAll();
-  void answerStatus(own, 'own');
+  void own.answerStatus('own');
   assert.equal(await asked, 'own');
 });
 

@@ -16,8 +16,7 @@ async function through(
   speed: LinkSpeed,
   use: (worker: ScriptedWorker, client: Client) => Promise<void>,
 ): Promise<void> {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const [port] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
   const relay = await Relay.start(address, worker.address, speed);

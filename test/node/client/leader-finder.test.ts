@@ -9,12 +9,6 @@ import { firstToAnswer, KnownWorkers } from '../../../src/node/client/leader-fin
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { CLUSTER, ScriptedWorker } from './scripted-worker.ts';
 
-async function answerStatus(worker: ScriptedWorker): Promise<void> {
-  const { request, answer } = await worker.request();
-  assert.equal(request.kind, 'status');
-  answer({ kind: 'statusReply', request: request.request, status: { workerId: worker.address } });
-}
-
 const REFUSAL = { kind: 'failure', code: 'NOT_LEADER', outcome: 'not-executed', message: 'elsewhere' } as const;
 
 async function refuse(worker: ScriptedWorker, leader: ScriptedWorker | null): Promise<void> {
@@ -39,7 +33,7 @@ async function linked(first: ScriptedWorker, ...others: ScriptedWorker[]): Promi
   const client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const asked = client.status();
   first.welcomeAll(); // nobody else answers before
-  await answerStatus(first);
+  await first.answerStatus();
   await asked;
   for (const other of others) other.welcomeAll();
   for (const other of others) await sendAround(client, first, other);
@@ -48,7 +42,7 @@ async function linked(first: ScriptedWorker, ...others: ScriptedWorker[]): Promi
 
 async function asks(client: Client, worker: ScriptedWorker): Promise<void> {
   const asked = client.status();
-  await answerStatus(worker);
+  await worker.answerStatus();
   assert.equal(((await asked) as WorkerStatus).workerId, worker.address);
 }
 
@@ -99,8 +93,7 @@ describe('standby connections', () => {
   });
 
   test('one that is open stays open when those dialled beside it are given up', async () => {
-    await using worker = await ScriptedWorker.start();
-    worker.welcomeAll();
+    await using worker = await ScriptedWorker.welcoming();
     const dialling = new AbortController();
     const identity = { role: 'client', id: 'client', key: 'c0'.repeat(16), address: null } as const;
     const transport = await selectTransport('ws');
@@ -108,7 +101,7 @@ describe('standby connections', () => {
     const connection = await Connection.open(options, dialling.signal);
     dialling.abort();
     const answered = connection.request((request) => encodeRequest({ kind: 'status', request }));
-    await Promise.race([answerStatus(worker), answered]);
+    await Promise.race([worker.answerStatus(), answered]);
     assert.equal((await answered).kind, 'statusReply');
     connection.close();
   });

@@ -1,4 +1,5 @@
 /** The far end of a client's link with a will of its own: it shakes hands and answers when, and with what, a test says. */
+import assert from 'node:assert/strict';
 import { MAX_FRAME_BYTES } from '../../../src/core/limits.ts';
 import { CLOSE_POLICY } from '../../../src/net/links/transport/close-codes.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
@@ -58,6 +59,13 @@ export class ScriptedWorker {
     return worker;
   }
 
+  /** Starts one that welcomes everybody at once. */
+  static async welcoming(): Promise<ScriptedWorker> {
+    const worker = await ScriptedWorker.start();
+    worker.welcomeAll();
+    return worker;
+  }
+
   get address(): string {
     return `127.0.0.1:${this.#listener?.port}`;
   }
@@ -94,6 +102,13 @@ export class ScriptedWorker {
   /** The next request, of whichever client. */
   request(): ReturnType<Queue<{ request: ClientRequest; answer(reply: ClientReply): void }>['next']> {
     return this.#requests.next();
+  }
+
+  /** Answers the next request, which must ask for the status. */
+  async answerStatus(status: unknown = { workerId: this.address }): Promise<void> {
+    const { request, answer } = await this.request();
+    assert.equal(request.kind, 'status');
+    answer({ kind: 'statusReply', request: request.request, status });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../../src/base/errors.ts';
 import { asBatchResult } from '../../../src/node/client/results.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
@@ -9,19 +9,13 @@ import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
 import { EntryWriter, encodeEntry } from '../../../src/wire/batch/entries.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
+import { startHost } from './hosts.ts';
 
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
-const hosts: MachineHost[] = [];
 
 async function start(options: Partial<MachineHostOptions> = {}, crashes?: CrashHistory): Promise<MachineHost> {
-  const host = await MachineHost.start({ module: RECORDER, options: '#', ...options }, crashes);
-  hosts.push(host);
-  return host;
+  return await startHost({ module: RECORDER, options: '#', ...options }, crashes);
 }
-
-afterEach(async () => {
-  for (const host of hosts.splice(0)) await host.stop();
-});
 
 function batch(firstIndex: number, ...commands: string[]): MachineBatch {
   const writer = new EntryWriter();

@@ -1,23 +1,18 @@
 /** What the state machine's thread measures: how much memory the state needs, and digests that workers compare. */
+
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { MachineHost, type MachineHostOptions } from '../../../src/node/machine/host.ts';
+import { test } from 'node:test';
+import type { MachineHost, MachineHostOptions } from '../../../src/node/machine/host.ts';
 import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { startHost } from './hosts.ts';
 
 const HEAP_MEBIBYTES = 40;
 const TEXT = Buffer.alloc(64 * 1024, 'x').toString();
-const hosts: MachineHost[] = [];
 
 async function start(options: Partial<MachineHostOptions> = {}): Promise<MachineHost> {
-  const host = await MachineHost.start({ module: new URL('./machines/keeper.js', import.meta.url), ...options });
-  hosts.push(host);
-  return host;
+  return await startHost({ module: new URL('./machines/keeper.js', import.meta.url), ...options });
 }
-
-afterEach(async () => {
-  for (const host of hosts.splice(0)) await host.stop();
-});
 
 function batch(firstIndex: number, timestampMillis: number, ...commands: string[]): MachineBatch {
   const writer = new EntryWriter();

@@ -1,26 +1,21 @@
 /** Snapshots of a state machine in its thread: taken from one host, restored in another. */
+
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { isScriptoriumError } from '../../../src/base/errors.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
-import { MachineHost } from '../../../src/node/machine/host.ts';
+import type { MachineHost } from '../../../src/node/machine/host.ts';
 import { BLOCK_BYTES } from '../../../src/node/machine/snapshot-format.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { startHost } from './hosts.ts';
 
 const DEADLINE_MILLIS = 600;
 const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
-const hosts: MachineHost[] = [];
 
 async function start(crashes?: CrashHistory): Promise<MachineHost> {
   const options = { module: machine('hoarder'), runDeadlineMillis: DEADLINE_MILLIS };
-  const host = await MachineHost.start(options, crashes);
-  hosts.push(host);
-  return host;
+  return await startHost(options, crashes);
 }
-
-afterEach(async () => {
-  for (const host of hosts.splice(0)) await host.stop();
-});
 
 async function apply(host: MachineHost, ...commands: string[]): Promise<void> {
   const writer = new EntryWriter();
@@ -87,8 +82,7 @@ test('an entry that is applied while a snapshot is taken ends the snapshot, and 
 });
 
 test('a snapshot that is given up is closed before the next command or snapshot', async () => {
-  const host = await MachineHost.start({ module: machine('cursor') });
-  hosts.push(host);
+  const host = await startHost({ module: machine('cursor') });
   await host.snapshot().next();
   await host.snapshot().next();
   await apply(host, 'a');

@@ -1,16 +1,17 @@
 /** Feeding a real state machine: what is committed is applied, however much is being read. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { Batch } from '../../../src/core/types.ts';
 import { namingCommand } from '../../../src/node/machine/code.ts';
-import { MachineHost } from '../../../src/node/machine/host.ts';
 import { CodeLibrary } from '../../../src/node/machine/programs/library.ts';
 import { Applier } from '../../../src/node/worker/apply/applier.ts';
 import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
 import { encodeBatch, encodeSwapBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { startHost } from '../machine/hosts.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 
@@ -30,7 +31,7 @@ const ask = (applier: Applier, index: number, query: string, until: number): Pro
   new Promise((resolve, reject) => applier.query(index, Buffer.from(query), until, { resolve, reject }));
 
 async function start() {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const clock = new ManualClock();
   let settle: (index: number) => void = () => undefined;
   let fail: (error: unknown) => void = () => undefined;
@@ -55,7 +56,7 @@ async function start() {
 }
 
 test('M12: reads that come faster than they are answered never keep a committed batch from being applied', async () => {
-  const { host, applier, applied } = await start();
+  const { applier, applied } = await start();
   const reads: Promise<Uint8Array>[] = [];
   for (let count = 0; count < 1100; count++) {
     reads.push(ask(applier, 0, '?', TIMEOUT));
@@ -64,7 +65,6 @@ test('M12: reads that come faster than they are answered never keep a committed 
   applier.push([command(1, 'x')]);
   assert.equal(await applied, 1);
   await Promise.all(reads);
-  await host.stop();
 });
 
 const TALLY = new URL('../../e2e/tally/tally-1.js', import.meta.url);
@@ -75,7 +75,7 @@ const tally = (version: number) => TALLIES[version - 1]!.own;
 
 for (const isSkipped of [false, true]) {
   test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
-    const host = await MachineHost.start({ module: TALLY });
+    const host = await startHost({ module: TALLY });
     const poison = new PoisonEntries();
     if (isSkipped) poison.skip(2);
     const answers: string[] = [];
@@ -101,12 +101,11 @@ for (const isSkipped of [false, true]) {
     assert.deepEqual(answers, ['1 1', isSkipped ? '1 2' : '2 2']);
     assert.equal(host.loggedCode?.file ?? null, isSkipped ? null : 'tally-2.js');
     applier.stop(null);
-    await host.stop();
   });
 }
 
 test('R33: nothing after a poison entry is applied, also when it is skipped, until the state machine starts again', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const poison = new PoisonEntries();
   poison.stopBefore(2, 'it dies');
   const failed = (error: unknown): void => assert.fail(String(error));
@@ -120,11 +119,10 @@ test('R33: nothing after a poison entry is applied, also when it is skipped, unt
   applier.push([command(3, 'x')]);
   assert.equal(applier.handed, 1);
   applier.stop(null);
-  await host.stop();
 });
 
 test('M07: a worker does not go on with a log that was written for other code than it has', async () => {
-  const host = await MachineHost.start({ module: TALLY });
+  const host = await startHost({ module: TALLY });
   const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
   const absent = { file: 'tally-9.js', hash: tally(2).hash };
   await assert.rejects(host.swap({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
@@ -134,32 +132,30 @@ test('M07: a worker does not go on with a log that was written for other code th
   );
   const changed = { file: 'tally-2.js', hash: tally(1).hash.replace(/^./, 'x') };
   await assert.rejects(host.swap({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
-  await host.stop();
 });
 
 test('M07: a worker does not go on with a log that is for another state machine', async () => {
-  const host = await MachineHost.start({ module: TALLY, name: 'tally' });
+  const host = await startHost({ module: TALLY, name: 'tally' });
   assert.equal(host.isNamed, false);
   await host.swap(namingCommand('tally'), 2);
   assert.equal(host.isNamed, true);
   await host.swap(namingCommand('key-value store'), 3); // came too late, so it says nothing
   await host.stop();
 
-  const wrong = await MachineHost.start({ module: TALLY, name: 'tally' });
+  const wrong = await startHost({ module: TALLY, name: 'tally' });
   const message = /the log is for the state machine "key-value store", and this worker runs "tally"/;
   await assert.rejects(wrong.swap(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
   await wrong.stop();
 });
 
 test('M12: queries whose answers do not fit one run together are answered by the next ones', async () => {
-  const { host, applier } = await start();
+  const { applier } = await start();
   const answers = Array.from({ length: 9 }, () => ask(applier, 0, 'return largest', TIMEOUT));
   for (const { length } of await Promise.all(answers)) assert.equal(length, 4 * 1024 * 1024);
-  await host.stop();
 });
 
 test('C11: a query that waits for what is never applied is given up when nobody waits for it any more', async () => {
-  const { host, clock, applier, applied } = await start();
+  const { clock, applier, applied } = await start();
   const late = assert.rejects(ask(applier, 9, '?', TIMEOUT), {
     code: 'DEADLINE_EXCEEDED',
     outcome: 'not-executed',
@@ -172,25 +168,22 @@ test('C11: a query that waits for what is never applied is given up when nobody 
   assert.equal(Buffer.from(await longDeadline).toString(), '1/1/1:x');
   clock.advance(TIMEOUT);
   assert.deepEqual(clock.pending, [], 'nothing is looked through where nothing waits');
-  await host.stop();
 });
 
 test('a query that comes after the end is refused at once', async () => {
-  const { host, applier } = await start();
+  const { applier } = await start();
   applier.stop(new Error('over'));
   await assert.rejects(ask(applier, 9, '?', TIMEOUT), { message: 'over' });
-  await host.stop();
 });
 
 test("R19 M05: a thread that dies over a query is the end: nothing is read from the next one's empty state", async () => {
-  const { host, applier, applied, crash } = await start();
+  const { applier, applied, crash } = await start();
   applier.push([command(1, 'x')]);
   assert.equal(await applied, 1);
   const dead = { code: 'STATE_MACHINE_FAILED' };
   await assert.rejects(ask(applier, 1, 'exit', TIMEOUT), dead);
   await assert.rejects(ask(applier, 1, '', TIMEOUT), dead);
   assert.equal(((await crash) as ScriptoriumError).code, dead.code);
-  await host.stop();
 });
 
 test('a query is remembered as it was asked, also if its caller uses the buffer again', async () => {

@@ -7,14 +7,16 @@ import { LoggedClock } from '../../../src/base/logged-clock.ts';
 import type { WorkerEvent } from '../../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../../src/core/messages.ts';
 import { type EntryId, ORIGIN } from '../../../src/core/types.ts';
-import { MachineHost } from '../../../src/node/machine/host.ts';
+import type { MachineHost } from '../../../src/node/machine/host.ts';
 import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
 import { WorkerDriver } from '../../../src/node/worker/driver.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
 import { Members } from '../../../src/node/worker/members.ts';
 import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
 import type { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { appendOf, WORKER_OPTIONS } from '../../core/worker/bench.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { startHost } from '../machine/hosts.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 const NAMES = ['a', 'b', 'c'];
@@ -43,20 +45,12 @@ class Driven {
       configuration,
       snapshot: null,
       timing: {
-        heartbeatMillis: 50,
+        ...WORKER_OPTIONS,
         electionTimeoutMinMillis: TIMEOUT_MILLIS.min,
         electionTimeoutMaxMillis: TIMEOUT_MILLIS.max,
-        hearingMillis: 0,
-        termSpread: 1,
-        leaseMillis: 0,
         clockDrift: 0.05,
-        windowBytes: 1 << 20,
         maxInflightMessages: 8,
-        maxInflightBytes: 1 << 20,
-        firstInflightBytes: 1 << 20,
-        maxAppendBytes: 1 << 20,
         maxFedLearners: 4,
-        maxUnappliedBytes: 1 << 20,
       },
       proposals: {
         baseBatchBytes: 1 << 16,
@@ -120,17 +114,8 @@ class Driven {
     const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     const from = workerKey(identity.incarnation);
     const place = { term: 1, incarnation: identity.incarnation };
-    const heartbeat = {
-      leaderTimeoutMillis: 0,
-      leaseMillis: 0,
-      prev: ORIGIN,
-      batches: [],
-      commit: 0,
-      round: 0,
-      echo: false,
-    };
     this.driver.step({ kind: 'linkUp', from, peer: { role: 'worker', identity } });
-    this.driver.step({ kind: 'message', from, message: { kind: 'append', ...place, ...heartbeat } });
+    this.driver.step({ kind: 'message', from, message: appendOf(1, ORIGIN) });
     this.driver.step({ kind: 'message', from, message: { kind: 'takeOver', ...place, tail: ORIGIN } });
   }
 
@@ -169,7 +154,7 @@ class Driven {
 }
 
 test('P09: what waits behind the batches in flight when a leader loses contact is refused in time, and not executed', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const driven = new Driven(host);
   driven.lead();
   for (let batch = 1; batch <= SMALL_BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
@@ -181,11 +166,10 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
   assert.equal(refused.error.outcome, 'not-executed');
   assert.deepEqual([...driven.settled.keys()], ['waits']);
   driven.driver.stop();
-  await host.stop();
 });
 
 test('beyond eight batches on their way only full ones leave, up to the limit', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const driven = new Driven(host);
   driven.lead();
   const inFlightAfter = async (count: number, command: string): Promise<number> => {
@@ -195,11 +179,10 @@ test('beyond eight batches on their way only full ones leave, up to the limit', 
   assert.equal(await inFlightAfter(12, 'small'), SMALL_BATCHES_IN_FLIGHT);
   assert.equal(await inFlightAfter(5, 'x'.repeat(1 << 16)), BATCHES_IN_FLIGHT);
   driven.driver.stop();
-  await host.stop();
 });
 
 test('R33: a worker that has stopped before a poison entry does not take over from a leader', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   for (const isStuck of [false, true]) {
     const driven = new Driven(host);
     if (isStuck) driven.poison.stopBefore(9, 'it dies');
@@ -207,11 +190,10 @@ test('R33: a worker that has stopped before a poison entry does not take over fr
     assert.equal(driven.driver.core.role, isStuck ? 'learner' : 'candidate');
     driven.driver.stop();
   }
-  await host.stop();
 });
 
 test('N05: queries that wait are bounded together, and what is beyond the bound is refused', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const driven = new Driven(host);
   driven.lead();
   const half = Buffer.alloc(QUEUED_BYTES / 2);
@@ -222,11 +204,10 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
   driven.driver.stop();
   await assert.rejects(last, { code: 'OVERLOADED', outcome: 'not-executed' });
   for (const { status } of await Promise.allSettled(waiting)) assert.equal(status, 'rejected');
-  await host.stop();
 });
 
 test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const { driver, members } = leadingWithout('c', host);
   const { tail } = driver.core;
   const remove = (scribeId: string): Promise<void> => members.change({ kind: 'remove', scribeId });
@@ -237,17 +218,15 @@ test('P27: a change that could not be finished without a scribe that is down is 
   assert.equal(driver.core.tail.index, tail.index + 1);
   driver.stop();
   await assert.rejects(removed, { code: 'LEADERSHIP_LOST' });
-  await host.stop();
 });
 
 test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
-  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, options: '#' });
   const { driver, members } = leadingWithout('c', host);
   const added = members.change({ kind: 'add', member: memberOf('d') });
   assert.equal(driver.core.configuration.configuration.target?.scribes.length, 4);
   driver.stop();
   await assert.rejects(added, { code: 'LEADERSHIP_LOST' });
-  await host.stop();
 });
 
 function leadingWithout(scribeId: string, host: MachineHost): Driven {

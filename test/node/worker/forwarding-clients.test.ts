@@ -20,10 +20,8 @@ const passOn = (routes: ForwardingClients, address: string, name: string): Promi
 
 describe('the ways to leaders elsewhere', () => {
   test('N13: a leader that lost the lead and got it back answers what it was sent before', async () => {
-    await using one = await ScriptedWorker.start();
-    await using other = await ScriptedWorker.start();
-    one.welcomeAll();
-    other.welcomeAll();
+    await using one = await ScriptedWorker.welcoming();
+    await using other = await ScriptedWorker.welcoming();
     const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
     const calls: Promise<Proposed>[] = [];
     const asked: Awaited<ReturnType<ScriptedWorker['request']>>[] = [];
@@ -42,10 +40,8 @@ describe('the ways to leaders elsewhere', () => {
   });
 
   test('N13: leaders that come and go without end do not keep more than so many links open', async () => {
-    await using one = await ScriptedWorker.start();
-    await using other = await ScriptedWorker.start();
-    one.welcomeAll();
-    other.welcomeAll();
+    await using one = await ScriptedWorker.welcoming();
+    await using other = await ScriptedWorker.welcoming();
     const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
     const oldest = assert.rejects(passOn(routes, one.address, 'command'), {
       code: 'CONNECTION_LOST',

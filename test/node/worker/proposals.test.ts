@@ -21,6 +21,15 @@ function propose(proposals: Proposals, settled: Settlement[]): void {
 const seal = (proposals: Proposals, term: number, firstIndex: number): Batch =>
   proposals.seal(term, firstIndex, 1, 0).batch;
 
+/** One proposal, in a batch at index 10 of term 3. */
+function inFlight(): { proposals: Proposals; settled: Settlement[] } {
+  const proposals = new Proposals(LIMITS);
+  const settled: Settlement[] = [];
+  propose(proposals, settled);
+  seal(proposals, 3, 10);
+  return { proposals, settled };
+}
+
 const foreign = (term: number, firstIndex: number): Batch =>
   encodeBatch({ kind: 'command', term, firstIndex, timestampMillis: 1, count: 1, body: encodeEntry(command) });
 
@@ -45,10 +54,7 @@ test('each proposal of a batch gets its own results', () => {
 });
 
 test('C12 a batch cut from the log is not called superseded until another entry is committed in its place', () => {
-  const proposals = new Proposals(LIMITS);
-  const settled: Settlement[] = [];
-  propose(proposals, settled);
-  seal(proposals, 3, 10);
+  const { proposals, settled } = inFlight();
   proposals.truncated(10);
   assert.deepEqual(codes(settled), []);
   proposals.committed(foreign(3, 9), 0);
@@ -58,20 +64,14 @@ test('C12 a batch cut from the log is not called superseded until another entry 
 });
 
 test('C12 a batch cut from the log is superseded once a later term is committed before its place, which nobody may ever fill', () => {
-  const proposals = new Proposals(LIMITS);
-  const settled: Settlement[] = [];
-  propose(proposals, settled);
-  seal(proposals, 3, 10);
+  const { proposals, settled } = inFlight();
   proposals.truncated(10);
   proposals.committed(foreign(4, 9), 0);
   assert.deepEqual(codes(settled), ['SUPERSEDED']);
 });
 
 test('C12 a batch cut from the log that a later leader brings back is executed', () => {
-  const proposals = new Proposals(LIMITS);
-  const settled: Settlement[] = [];
-  propose(proposals, settled);
-  seal(proposals, 3, 10);
+  const { proposals, settled } = inFlight();
   proposals.truncated(10);
   const again = foreign(3, 10); // the same entry, read back from a scribe
   proposals.committed(again, 0);
@@ -94,10 +94,7 @@ test('C12 a leader elected again at the same index tells old and new proposals a
 });
 
 test('what was never appended is refused; what was in flight is unknown when everything ends', () => {
-  const proposals = new Proposals(LIMITS);
-  const settled: Settlement[] = [];
-  propose(proposals, settled);
-  seal(proposals, 3, 10);
+  const { proposals, settled } = inFlight();
   propose(proposals, settled);
   proposals.abandon(() => new ScriptoriumError('LEADERSHIP_LOST', 'gone'));
   assert.deepEqual(codes(settled), ['NOT_LEADER', 'LEADERSHIP_LOST']);

@@ -8,8 +8,7 @@ import { StateComparison } from '../../../src/node/worker/health/state-compariso
 import { ScriptedWorker } from '../client/scripted-worker.ts';
 
 test('a status that makes no sense is logged, and the leader asks again', async (context) => {
-  await using worker = await ScriptedWorker.start();
-  worker.welcomeAll();
+  await using worker = await ScriptedWorker.welcoming();
   const warnings: object[] = [];
   const peers = new Peers(ANYBODY);
   context.after(() => peers.close());
@@ -24,8 +23,7 @@ test('a status that makes no sense is logged, and the leader asks again', async 
     followers: () => [worker.address],
   });
   context.after(() => comparison.stop());
-  const { request, answer } = await worker.request();
-  answer({ kind: 'statusReply', request: request.request, status: { digests: 5 } });
+  await worker.answerStatus({ digests: 5 });
   await worker.request();
   assert.equal(warnings.length, 1);
 });

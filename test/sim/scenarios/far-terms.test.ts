@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
+import { appendOf } from '../../core/worker/bench.ts';
 import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
@@ -52,18 +53,11 @@ function claim({ random, scribes, network, leader }: World): void {
   const liar = link?.ends.find((end) => end !== process)?.peer;
   if (process === null || link === undefined || liar?.role !== 'worker') return;
   const { term } = process.core.hardState;
-  process.message(link, {
-    kind: 'append',
-    term: random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER,
-    incarnation: liar.identity.incarnation,
-    prev: { index: 0, term: 0 },
-    batches: [],
-    commit: 0,
-    round: 0,
-    echo: true,
-    leaseMillis: 0,
-    leaderTimeoutMillis: 0,
-  });
+  const claimed = random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER;
+  process.message(
+    link,
+    appendOf(claimed, { index: 0, term: 0 }, { incarnation: liar.identity.incarnation, echo: true }),
+  );
 }
 
 test(`P26 N20: in ${SEEDS} seeds somebody is elected after a worker has claimed terms far ahead`, () => {
