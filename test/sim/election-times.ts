@@ -3,8 +3,9 @@
  * replacing a leader in Ongaro's thesis (§9.3) measures it, at 15 ms a broadcast, for several ranges of the election timeout; and
  * where the leader's connections close with it (R9). A leader is lost at a random moment between two heartbeats.
  */
+
 import type { Cores } from './cores.ts';
-import type { Plan } from './plan.ts';
+import { even } from './scene.ts';
 import { World } from './world.ts';
 
 export interface Manner {
@@ -29,29 +30,13 @@ const HEARTBEAT_MILLIS = 75;
 /** No leader by then: a trial that ends so is counted as this long. */
 const GIVE_UP_MILLIS = 20_000;
 
-const adaptTo =
-  ({ minMillis, maxMillis }: Manner) =>
-  (plan: Plan): Plan => ({
-    ...plan,
-    scribes: 5,
-    workers: 5,
-    clients: 0,
-    faults: new Map(),
-    network: { fromMillis: ONE_WAY_MILLIS - 0.5, toMillis: ONE_WAY_MILLIS + 0.5 },
-    disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
-    applyMillis: 0.5,
-    clockDrift: 0,
-    stragglers: false,
-    syntheticEntries: 0,
-    worker: {
-      ...plan.worker,
-      heartbeatMillis: HEARTBEAT_MILLIS,
-      electionTimeoutMinMillis: minMillis,
-      electionTimeoutMaxMillis: maxMillis,
-      maxFedLearners: 64,
-      maxUnappliedBytes: 1 << 20,
-    },
-  });
+const NETWORK = { fromMillis: ONE_WAY_MILLIS - 0.5, toMillis: ONE_WAY_MILLIS + 0.5 };
+
+const adaptTo = ({ minMillis, maxMillis }: Manner) =>
+  even(
+    { scribes: 5, workers: 5, network: NETWORK },
+    { heartbeatMillis: HEARTBEAT_MILLIS, electionTimeoutMinMillis: minMillis, electionTimeoutMaxMillis: maxMillis },
+  );
 
 /** Milliseconds from the loss of a leader to the election of the next one. */
 function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {

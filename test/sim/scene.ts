@@ -58,3 +58,17 @@ export const calm =
     ...changes,
     worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...worker },
   });
+
+/** For scenes that measure time: it also has no drift, stragglers or synthetic load, and disks that are all alike. */
+export const even: typeof calm = (changes, worker) =>
+  calm(
+    {
+      clients: 0,
+      disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
+      clockDrift: 0,
+      stragglers: false,
+      syntheticEntries: 0,
+      ...changes,
+    },
+    worker,
+  );

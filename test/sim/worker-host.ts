@@ -15,6 +15,7 @@ import type { WorkerDriver } from '../../src/node/worker/driver.ts';
 import { WorkerMetrics } from '../../src/node/worker/health/metrics.ts';
 import { Members } from '../../src/node/worker/members.ts';
 import type { Settlement } from '../../src/node/worker/proposals/proposals.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { batchBody } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/session-header.ts';
@@ -28,9 +29,37 @@ import { decodeNumber, demandAnswer, encodeNumber, SimulatedThread } from './mac
 import type { Operation } from './operations.ts';
 import type { Snapshot } from './snapshots.ts';
 import { demand, Violation } from './violation.ts';
-import { WallClock } from './wall-clock.ts';
 import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
+
+// The clock on the wall of a worker's machine, as wrong as one can be (P34): in every other seed it jumps now and then,
+// by up to ten years either way. It may be logged and must decide nothing. Has a stream of chance of its own.
+
+/** Apart from the streams of the seed itself. */
+const STREAM = 11 * 2 ** 32;
+const NOW_MILLIS = 1_795_000_000_000;
+const DECADE_MILLIS = 3_156e8;
+
+class WallClock {
+  readonly #random: Random;
+  readonly #jumps: boolean;
+  #offset = NOW_MILLIS;
+
+  /** `incarnation`: of the process that reads it. */
+  constructor(seed: number, incarnation: string) {
+    this.#random = new Random(STREAM + seed + Number.parseInt(incarnation.slice(0, 6), 16));
+    this.#jumps = seed % 2 === 0;
+  }
+
+  /** `elapsed`: milliseconds on a clock that is right. */
+  read(elapsed: number, jumped: () => void): number {
+    if (this.#jumps && this.#random.chance(0.05)) {
+      this.#offset = NOW_MILLIS + Math.floor((2 * this.#random.next() - 1) * DECADE_MILLIS);
+      jumped();
+    }
+    return this.#offset + Math.floor(elapsed);
+  }
+}
 
 /** A batch is full after a few commands, so that several travel at a time. It grows to its largest size under a small load. */
 const PROPOSAL_LIMITS = {

@@ -1,12 +1,16 @@
 /** What the checks of one server find on another, with no cluster between them. */
-
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
 import { type Step, takeStep, verify, without } from '../../../src/apps/redis/comparison/checks.ts';
 import { Control } from '../../../src/apps/redis/process/control.ts';
 import { WORKER_USER } from '../../../src/apps/redis/process/login.ts';
+import { connectWhenUp, startServer } from '../../../src/apps/redis/process/server.ts';
 import { checkEntry, checkIn } from '../../../src/apps/redis/replication/entries.ts';
-import { NEEDS_REDIS, startPlainServer } from './servers.ts';
+import { EMPTY_STATE } from '../../../src/apps/redis/replication/feed.ts';
+import { checkedRdb } from '../../../src/apps/redis/replication/snapshot-format.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { NEEDS_REDIS, REDIS_SERVER, startPlainServer } from './servers.ts';
 
 const LATER = 4_000_000_000_000;
 const USER = ['--user', WORKER_USER, 'on', '>secret', '~*', '+@all'];
@@ -133,3 +137,25 @@ test('checks', NEEDS_REDIS, async (context) => {
     }
   });
 });
+
+test(
+  'an RDB that the server cannot load is no snapshot, and the check leaves no file',
+  NEEDS_REDIS,
+  async (context) => {
+    const server = await startServer(REDIS_SERVER, undefined, silentLogger);
+    context.after(() => server.stop());
+    const control = await connectWhenUp(server);
+    context.after(() => control.close());
+    const passed = async (rdb: Buffer): Promise<Buffer> => {
+      const blocks = (async function* () {
+        yield* [rdb.subarray(0, 5), rdb.subarray(5)];
+      })();
+      const seen: Uint8Array[] = [];
+      for await (const block of checkedRdb(blocks, server.directory, control)) seen.push(block);
+      return Buffer.concat(seen);
+    };
+    assert.deepEqual(await passed(EMPTY_STATE), EMPTY_STATE);
+    await assert.rejects(passed(EMPTY_STATE.subarray(0, 9)), { code: 'SNAPSHOT_REFUSED', message: /Unexpected EOF/ });
+    assert.deepEqual(readdirSync(server.directory).sort(), ['redis.conf', 'redis.sock']);
+  },
+);

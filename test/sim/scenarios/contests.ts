@@ -7,7 +7,7 @@
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
 import type { Plan } from '../plan.ts';
-import { pass } from '../scene.ts';
+import { even, pass } from '../scene.ts';
 import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
@@ -15,23 +15,8 @@ import { World } from '../world.ts';
 const NETWORK = { fromMillis: 1, toMillis: 3 };
 const GIVE_UP_MILLIS = 30_000;
 
-const quiet =
-  (workers: number, clients: number, timeouts: Partial<Plan['worker']> = {}) =>
-  (plan: Plan): Plan => ({
-    ...plan,
-    scribes: 3,
-    workers,
-    clients,
-    faults: new Map(),
-    network: NETWORK,
-    disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
-    applyMillis: 0.5,
-    clockDrift: 0,
-    stragglers: false,
-    syntheticEntries: 0,
-    thinkMillis: 15,
-    worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...timeouts },
-  });
+const quiet = (workers: number, clients: number, timeouts: Partial<Plan['worker']> = {}) =>
+  even({ workers, clients, network: NETWORK, thinkMillis: 15 }, timeouts);
 
 function started(seed: number, cores: Cores, adapt: (plan: Plan) => Plan): World {
   const world = new World(seed, cores, null, adapt);

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { realCores } from '../cores.ts';
-import type { Plan } from '../plan.ts';
-import { pass } from '../scene.ts';
+import { even, pass } from '../scene.ts';
 import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
@@ -16,20 +15,10 @@ const SCRIBES = 3;
 const TIMEOUTS = 10;
 const ASK_EVERY_MILLIS = 20;
 
-const adapt = (plan: Plan): Plan => ({
-  ...plan,
-  scribes: SCRIBES,
-  workers: 2,
-  clients: 0,
-  faults: new Map(),
-  network: { fromMillis: 0.1, toMillis: 1 },
-  disk: { fromMillis: 0.1, toMillis: 1, maxWritesPerSync: 100 },
-  applyMillis: 0.5,
-  clockDrift: 0,
-  stragglers: false,
-  syntheticEntries: 0,
-  worker: { ...plan.worker, electionTimeoutMaxMillis: 300, maxFedLearners: 64, maxUnappliedBytes: 1 << 20 },
-});
+const adapt = even(
+  { scribes: SCRIBES, workers: 2, disk: { fromMillis: 0.1, toMillis: 1, maxWritesPerSync: 100 } },
+  { electionTimeoutMaxMillis: 300 },
+);
 
 /** Whether bit `2 * pair + way` of the state leaves that way open; way 0 is from the worker. */
 const isOpen = (state: number, worker: number, scribe: number, way: number): boolean =>

@@ -1,8 +1,4 @@
-/**
- * A leader that the network cuts off from the scribes, while clients reach it as before: it acknowledges nothing, reads nothing
- * that is not current, and says so in time; whoever knows of other workers goes on with them.
- */
-
+/** Workers whose links to the scribes are cut, slow or long. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
@@ -16,6 +12,9 @@ import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisAccess } from './redis-access.ts';
 import { ending } from './refusals.ts';
+
+// A leader that the network cuts off from the scribes, while clients reach it as before: it acknowledges nothing, reads
+// nothing that is not current, and says so in time; whoever knows of other workers goes on with them.
 
 const SEED = 20_261_127;
 const WRITES_BETWEEN = 100;
@@ -71,4 +70,26 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
     context.diagnostic(JSON.stringify({ ...load.counts, errors: [...load.errors] }));
     assert.equal(verdict, 'valid', report);
     await operate(cluster, 'verify');
+  }));
+
+// Workers that reach the scribes over a link that is slow, or long, but sound: nobody is taken for dead on it.
+
+const MEBIBYTE = 1024 * 1024;
+
+test('N19 P07: the heartbeats of a leader are not missed behind its large appends', () =>
+  withCluster({ workers: 2, relayed: true, speed: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
+    const leader = await cluster.leader();
+    await using client = await Client.connect({ workers: [leader.address] });
+    const value = Buffer.alloc(MEBIBYTE - 1024);
+    const write = (key: number): Promise<unknown> =>
+      client.propose(encodeCommand([Buffer.from('SET'), Buffer.from(`${key}`), value]), { deadlineMillis: 120_000 });
+    const { term } = (await cluster.workerStatus(leader.id))!;
+    await Promise.all([0, 1, 2, 3, 4, 5].map(write));
+    const after = (await cluster.workerStatus(leader.id))!;
+    assert.deepEqual([after.role, after.term], ['leader', term]);
+
+    // Workers that begin anew read all of it from the scribes, over the same links.
+    for (const { id } of cluster.workers) await cluster.process(id).killHard();
+    for (const { id } of cluster.workers) await cluster.startWorker(id);
+    await write(0);
   }));
