@@ -13,6 +13,7 @@ import {
   type StatusTable,
   type StatusTile,
 } from '../../../service.ts';
+import type { GroupStatus } from '../format/groups.ts';
 
 /** One named log in a `LogsStatus`. */
 export interface LogFigures {
@@ -24,16 +25,10 @@ export interface LogFigures {
   readonly recordsPerSecond: number;
 }
 
-/** One consumer group in a `LogsStatus`. The numbers are those of `GroupStatus`. */
-export interface GroupFigures {
+/** One consumer group in a `LogsStatus`. */
+export interface GroupFigures extends GroupStatus {
   readonly log: string;
   readonly name: string;
-  readonly floor: number;
-  readonly lag: number;
-  readonly pending: number;
-  readonly trimmed: number;
-  readonly refused: number;
-  readonly deadLetters: number;
 }
 
 /** A summary of the named logs. It is about a second old; `bytes` and `largest` one more for each 5,000 logs. */
