@@ -3,7 +3,7 @@
  * rejection when the connection ends. Tests must know exactly what was sent.
  */
 import { connect, type Socket } from 'node:net';
-import { command } from '../../src/apps/resp/encode-command.ts';
+import { command } from '../../src/apps/resp/encode.ts';
 import { type Reply, replyParser } from '../../src/apps/resp/reply-parser.ts';
 
 export class RedisClient {

@@ -4,7 +4,7 @@
  * nothing more for it, and writes are paused meanwhile if one of them could change that.
  */
 import { systemClock } from '../../service.ts';
-import { command } from '../resp/encode-command.ts';
+import { command } from '../resp/encode.ts';
 import type { Control } from './process/control.ts';
 
 /** The time only matters if the worker stalls: a pause is ended after a few round trips. */

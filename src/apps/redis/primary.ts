@@ -1,7 +1,7 @@
 /** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
 import type { Socket } from 'node:net';
 import { type EngineLog, systemClock, type Term } from '../../service.ts';
-import { command } from '../resp/encode-command.ts';
+import { command } from '../resp/encode.ts';
 import { CommitBarrier } from './commit-barrier.ts';
 import { logChecks } from './comparison/checks.ts';
 import { Drainer } from './drainer.ts';

@@ -1,4 +1,4 @@
-/** Encodes replies in the Redis protocol, as latin1 strings: keys and values may contain any bytes. */
+/** Encodes commands and replies in the Redis protocol. Replies are latin1 strings: keys and values may contain any bytes. */
 
 export const OK = '+OK\r\n';
 export const NIL = '$-1\r\n';
@@ -34,4 +34,10 @@ export function unknownCommand(words: readonly string[]): string {
     beginnings += `'${word.slice(0, 128 - beginnings.length)}' `;
   }
   return error(`ERR unknown command '${name.slice(0, 128)}', with args beginning with: ${beginnings}`);
+}
+
+/** Encodes commands for a Redis server, of any size. Text is sent as UTF-8. */
+export function command(...words: readonly (string | Uint8Array)[]): Buffer {
+  const parts = words.flatMap((word) => [`$${Buffer.byteLength(word)}\r\n`, word, '\r\n']);
+  return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
 }

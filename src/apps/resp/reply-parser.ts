@@ -1,6 +1,6 @@
 /** Parses what a Redis server sends, with the library redis-parser. It trusts lengths, which a server has written and no client (decision 0073). */
 import RedisParser from 'redis-parser';
-import { command } from './encode-command.ts';
+import { command } from './encode.ts';
 
 /** Text is read as UTF-8. An error reply is an Error with its text; nil is null. */
 export type Reply = string | number | null | Error | readonly Reply[];

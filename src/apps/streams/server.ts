@@ -1,8 +1,18 @@
 /** The port on which a worker speaks Durable Streams. */
 
 import { type LogService, ScriptoriumError } from '../../service.ts';
-import { StreamsHandler } from './handler.ts';
+import { STATUS } from '../logs/format/operations.ts';
+import { EXPIRY, STREAM_OPERATION, type StreamOperation } from '../logs/format/streams.ts';
+import { Appender } from './append.ts';
+import { Creator } from './create.ts';
+import { COMMON, METHODS, PREFLIGHT, tailHeaders } from './headers.ts';
+import type { Exchange, Handler } from './http/exchange.ts';
 import { HttpPort, type HttpPortOptions } from './http/port.ts';
+import { formatOffset } from './offsets.ts';
+import { Reader } from './read.ts';
+import { absent, malformed, Refusal, refusalOf, refusalOfAnswer } from './refusal.ts';
+import { nameAt, retentionIn } from './request.ts';
+import { StreamStore } from './store.ts';
 
 export type StreamsServerOptions = HttpPortOptions & {
   readonly service: LogService & { readonly requiredServices?: readonly string[] };
@@ -19,4 +29,83 @@ export async function startStreamsServer(options: StreamsServerOptions): Promise
       'the HTTP port needs a state machine with named logs (scriptorium/logs, or a typed one)',
     );
   return await HttpPort.open(options, new StreamsHandler(options.service));
+}
+
+/** Answers the requests of the Durable Streams protocol. */
+export class StreamsHandler implements Handler {
+  readonly #store: StreamStore;
+  readonly #creator: Creator;
+  readonly #appender: Appender;
+  readonly #reader: Reader;
+
+  constructor(service: LogService) {
+    this.#store = new StreamStore(service);
+    this.#creator = new Creator(this.#store);
+    this.#appender = new Appender(this.#store);
+    this.#reader = new Reader(this.#store);
+  }
+
+  async handle(exchange: Exchange): Promise<void> {
+    try {
+      await this.#route(exchange);
+    } catch (error) {
+      const { status, headers, message } = refusalOf(error);
+      const plain = { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' };
+      exchange.respond(status, { ...COMMON, ...plain, ...headers }, `${message}\n`);
+    }
+  }
+
+  close(): void {
+    this.#reader.close();
+  }
+
+  #route(exchange: Exchange): Promise<void> | void {
+    const { method, path } = exchange;
+    switch (method) {
+      case 'POST':
+        return this.#appender.append(exchange, nameAt(path, exchange, 'write'));
+      case 'GET':
+        return this.#reader.read(exchange, nameAt(path, exchange, 'read'));
+      case 'HEAD':
+        return this.#describe(exchange, nameAt(path, exchange, 'read'));
+      case 'PUT':
+        return this.#creator.create(exchange, nameAt(path, exchange, 'write'));
+      case 'PATCH':
+        return this.#retain(exchange, nameAt(path, exchange, 'write'));
+      case 'DELETE':
+        return this.#change(exchange, { kind: STREAM_OPERATION.delete, log: nameAt(path, exchange, 'write') });
+      case 'OPTIONS':
+        return exchange.respond(204, PREFLIGHT);
+      default:
+        throw new Refusal(405, `a stream knows ${METHODS}`, { allow: METHODS });
+    }
+  }
+
+  async #describe(exchange: Exchange, log: string): Promise<void> {
+    const stream = await this.#store.describe(log, exchange);
+    if (typeof stream === 'string') throw absent(stream);
+    const { maxAgeMillis, maxBytes } = stream.retention;
+    const headers = tailHeaders(stream.nextIndex, stream.id, stream.isClosed);
+    headers['content-type'] = stream.contentType;
+    headers['cache-control'] = 'no-store';
+    headers['stream-earliest-offset'] = formatOffset(stream.firstIndex, stream.id);
+    if (stream.expiry === EXPIRY.ttl) headers['stream-ttl'] = String(stream.expiryValue);
+    if (stream.expiry === EXPIRY.at) headers['stream-expires-at'] = new Date(stream.expiryValue).toISOString();
+    if (maxAgeMillis !== undefined) headers['stream-retention-seconds'] = String(Math.ceil(maxAgeMillis / 1000));
+    if (maxBytes !== undefined) headers['stream-retention-bytes'] = String(maxBytes);
+    exchange.respond(200, headers);
+  }
+
+  #retain(exchange: Exchange, log: string): Promise<void> {
+    const retention = retentionIn(exchange);
+    if (retention === null || exchange.body.length > 0)
+      throw malformed('PATCH has stream-retention-seconds or stream-retention-bytes, and no body');
+    return this.#change(exchange, { kind: STREAM_OPERATION.retain, log, retention });
+  }
+
+  async #change(exchange: Exchange, operation: StreamOperation): Promise<void> {
+    const answer = await this.#store.apply(operation, exchange);
+    if (answer.status !== STATUS.done) throw refusalOfAnswer(answer);
+    exchange.respond(204, COMMON);
+  }
 }

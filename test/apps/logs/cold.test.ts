@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { Evictor } from '../../../src/apps/logs/server/tiers/evictor.ts';
+import { Victims } from '../../../src/apps/logs/server/tiers/packer.ts';
 import { TieredPacks } from '../../../src/apps/logs/server/tiers/tiered-packs.ts';
-import { Victims } from '../../../src/apps/logs/server/tiers/victims.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';

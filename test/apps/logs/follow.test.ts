@@ -8,7 +8,7 @@ import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operat
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { EXPIRY, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { KEEP_ALL } from '../../../src/apps/logs/format/tiers.ts';
-import { RecentChanges } from '../../../src/apps/logs/server/recent-changes.ts';
+import { RecentChanges } from '../../../src/apps/logs/server/change-notifier.ts';
 import { Waiters } from '../../../src/apps/logs/server/waiters.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { LocalLogs } from './local-logs.ts';

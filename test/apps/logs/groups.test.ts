@@ -8,8 +8,8 @@ import type { Message } from '../../../src/apps/logs/client/message.ts';
 import { parseDeadLetter } from '../../../src/apps/logs/format/dead-letter.ts';
 import { GROUP_OPERATION, OFFER_QUERY } from '../../../src/apps/logs/format/groups.ts';
 import { decodeAnswers, encodeOperation, type Operation } from '../../../src/apps/logs/format/operations.ts';
-import { groupSummary } from '../../../src/apps/logs/server/group-summary.ts';
 import { describeGroups } from '../../../src/apps/logs/server/status.ts';
+import { groupSummary } from '../../../src/apps/logs/server/summary.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const job = (number: number): Buffer => Buffer.from(`job ${number}`);

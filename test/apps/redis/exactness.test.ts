@@ -9,7 +9,7 @@ import { Rewriter } from '../../../src/apps/redis/exactness/rewriter.ts';
 import { SuspectKeys } from '../../../src/apps/redis/exactness/suspect-keys.ts';
 import { EXACT, GUARDED, namesIn, REFUSED } from '../../../src/apps/redis/exactness/table.ts';
 import { explainRefusals } from '../../../src/apps/redis/primary.ts';
-import { command } from '../../../src/apps/resp/encode-command.ts';
+import { command } from '../../../src/apps/resp/encode.ts';
 import { ROOT } from '../../harness/root.ts';
 
 test('the reference shows the table of write commands', () => {

@@ -1,7 +1,7 @@
 /** Durable Streams without a cluster: a real port and the real handlers, over named logs in this process. */
 import type { TestContext } from 'node:test';
-import { StreamsHandler } from '../../../src/apps/streams/handler.ts';
 import type { Handler } from '../../../src/apps/streams/http/exchange.ts';
+import { StreamsHandler } from '../../../src/apps/streams/server.ts';
 import { LocalLogs } from '../logs/local-logs.ts';
 import { openHttp } from './http/ports.ts';
 

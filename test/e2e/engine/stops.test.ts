@@ -7,7 +7,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { command } from '../../../src/apps/resp/encode-command.ts';
+import { command } from '../../../src/apps/resp/encode.ts';
 import { splitAddress } from '../../../src/net/address.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';

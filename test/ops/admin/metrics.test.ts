@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { logsMetrics, logsStatus } from '../../../src/apps/logs/server/status.ts';
 import { comparisonMetrics } from '../../../src/apps/redis/status.ts';
-import { httpMetrics } from '../../../src/apps/streams/http/status.ts';
+import { httpMetrics } from '../../../src/apps/streams/http/port.ts';
 import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { gauge } from '../../../src/net/status/services.ts';

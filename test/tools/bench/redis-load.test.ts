@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
 import { type RespServer, startRespServer } from '../../../src/apps/kv/server.ts';
-import { command } from '../../../src/apps/resp/encode-command.ts';
+import { command } from '../../../src/apps/resp/encode.ts';
 import { splitAddress } from '../../../src/net/address.ts';
 import { LOOPBACK_ONLY } from '../../../src/net/security.ts';
 import { RedisConnection } from '../../../src/tools/bench/redis-connection.ts';

@@ -28,9 +28,8 @@ import {
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
 import { decodePage, encodeRead, type LogRecord } from '../format/queries.ts';
-import { groupGone } from './group-refusals.ts';
 import { ACK_MILLIS, Message } from './message.ts';
-import type { Sender } from './sender.ts';
+import { groupGone, type Sender } from './sender.ts';
 
 /** Options of `NamedLog.group`. Those that are given replace the settings of a group that exists; the others stay. */
 export interface GroupOptions {

@@ -5,13 +5,12 @@ import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError 
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
-import { LOG_STATUS, type LogRecord, type LogStatus, STATUS_QUERY } from '../format/queries.ts';
+import { decodePage, encodeRead, LOG_STATUS, type LogRecord, type LogStatus, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import { MAX_LIMIT, Position } from './position.ts';
-import { pagesUpToEnd } from './read.ts';
 import type { Sender } from './sender.ts';
 
 /** Options of every call that changes a log. */
@@ -263,3 +262,28 @@ const positionIn = (log: string, { from = 0, since = 0 }: ReadOptions): Position
   new Position(log, from, Number(since));
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
+
+/**
+ * Reads one log up to where it ended when the first answer came. A slow reader holds two pages. Yields `limit` records at most,
+ * a page at a time. Whoever has wanted a second page is fetched the next while it uses one.
+ */
+async function* pagesUpToEnd(
+  read: (query: Uint8Array) => Promise<Uint8Array>,
+  position: Position,
+  limit: number,
+): AsyncGenerator<readonly LogRecord[], void> {
+  let left = limit;
+  let end = Number.POSITIVE_INFINITY;
+  const hasMore = (): boolean => left > 0 && position.from < end;
+  const ask = (): Promise<Uint8Array> => read(encodeRead(position.query(0, left)));
+  let ahead: Promise<Uint8Array | null> | null = null;
+  for (let pages = 1; hasMore(); pages++) {
+    const page = decodePage((await ahead) ?? (await ask()));
+    position.pass(page);
+    left -= page.records.length;
+    end = Math.min(end, page.nextIndex);
+    // A failure may be long past when the page is wanted, so it is asked for again then.
+    ahead = pages > 1 && hasMore() ? ask().catch(() => null) : null;
+    yield page.records;
+  }
+}

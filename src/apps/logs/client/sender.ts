@@ -12,7 +12,7 @@ import {
   type ProposeOptions,
   ScriptoriumError,
 } from '../../../service.ts';
-import { isGroupKind } from '../format/groups.ts';
+import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import {
   type Answer,
   decodeAnswers,
@@ -23,7 +23,6 @@ import {
   STATUS,
 } from '../format/operations.ts';
 import { STREAM_STATUS } from '../format/streams.ts';
-import { groupRefusal } from './group-refusals.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -136,4 +135,17 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
     return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);
   const what = status === STATUS.full ? `there are ${value} named logs` : `${log} has ${value} cursors`;
   return new ScriptoriumError('FULL', `${what}, which is the most that is allowed`);
+}
+
+export const groupGone = (log: string): ScriptoriumError =>
+  new ScriptoriumError('GROUP_GONE', `the log ${log} or this group of it was deleted`);
+
+/** The errors for what the state machine refuses to a consumer group. */
+function groupRefusal(log: string, { status, value }: Answer): ScriptoriumError {
+  if (status === GROUP_STATUS.gone) return groupGone(log);
+  const message =
+    status === GROUP_STATUS.tooManyInLog
+      ? `${log} has ${value} groups, which is the most that is allowed; delete one`
+      : `maxPending of all groups together may be ${value}; delete a group, or give a lower maxPending`;
+  return new ScriptoriumError('FULL', message);
 }

@@ -4,8 +4,17 @@
  */
 
 import { type Clock, idleClock } from '../../../service.ts';
-import { type LogSize, MAX_MEASURED_LOGS, SIZES, SIZES_QUERY, TOP_LOGS } from '../format/queries.ts';
-import type { Ask } from './host.ts';
+import { GROUP_QUERY, LAGGING } from '../format/groups.ts';
+import {
+  decodeCatalog,
+  encodeCatalogQuery,
+  type LogSize,
+  MAX_MEASURED_LOGS,
+  SIZES,
+  SIZES_QUERY,
+  TOP_LOGS,
+} from '../format/queries.ts';
+import type { Ask, LogHost } from './host.ts';
 import type { LogFigures, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
@@ -123,3 +132,21 @@ const topOf = (figures: readonly LogFigures[], by: 'bytes' | 'recordsPerSecond')
     .filter((log) => log[by] > 0)
     .sort((one, other) => other[by] - one[by] || (one.name < other.name ? -1 : 1))
     .slice(0, TOP_LOGS);
+
+/** The part of a worker's status that is about consumer groups. */
+export const groupSummary =
+  (ask: Ask): SummaryPart =>
+  async () => {
+    const groups = LAGGING.decode(await ask(Uint8Array.of(GROUP_QUERY.lagging)));
+    return { groups: groups.count === 0 ? undefined : groups };
+  };
+
+/** Where the records are, for `status`. */
+export async function storageFigures(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
+  const { tailBytes, packs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
+  const bytesThrough = (last: number): number =>
+    packs.reduce((sum, { id, bytes }) => sum + (id <= last ? bytes : 0), 0);
+  const storage = { tailBytes, packs: packs.length, packBytes: bytesThrough(Number.POSITIVE_INFINITY) };
+  const coldBytes = bytesThrough(host.coldTier()?.through ?? 0);
+  return { storage: coldBytes === 0 ? storage : { ...storage, coldBytes } };
+}

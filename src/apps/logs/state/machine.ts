@@ -3,12 +3,14 @@
 import { ByteReader, ByteWriter, type StateMachine } from '../../../service.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
+import { encodePackedPage, PAGE_BYTES } from '../format/packed-page.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import { CATALOG, LIST_QUERY, LOG_STATUS, QUERY, SIZES, SIZES_QUERY, STATUS_QUERY } from '../format/queries.ts';
 import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
+import type { Extent } from '../format/tiers.ts';
+import type { Records } from './records.ts';
 import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
-import { pageOf } from './tiers/page.ts';
 import { plan } from './tiers/planner.ts';
 
 const MAX_LISTED = 1000;
@@ -78,4 +80,28 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
     writer.ascii(name);
   }
   return writer.written();
+}
+
+/** So much is named for this page and to read ahead. */
+const LISTED_BYTES = 5 * PAGE_BYTES;
+const MAX_LISTED_EXTENTS = 64;
+
+/**
+ * Answers a read: with the records if they are in memory, and otherwise with where they lie. `head` is the page without
+ * records, and `from` is not below the first index.
+ */
+function pageOf(records: Records, head: Uint8Array, from: number, limit: number): Uint8Array {
+  const { tail } = records;
+  if (from >= tail.firstIndex) return Buffer.concat([head, ...tail.read(from, limit, PAGE_BYTES)]);
+  const extents: Extent[] = [];
+  let position = records.positionOf(from);
+  let bytes = 0;
+  for (; position < records.extents.length && bytes < LISTED_BYTES && extents.length < MAX_LISTED_EXTENTS; position++) {
+    const extent = records.ownPartOf(position);
+    extents.push(extent);
+    bytes += extent.bytes;
+  }
+  // A read by time may find nothing in the first extent, and must not end empty for that.
+  const reachesTail = position === records.extents.length && (bytes < PAGE_BYTES || extents.length === 1);
+  return encodePackedPage(extents, head, reachesTail ? tail.read(tail.firstIndex, limit, PAGE_BYTES) : []);
 }

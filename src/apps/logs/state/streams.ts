@@ -1,6 +1,7 @@
 /** The rules of Durable Streams, over the logs of a table. */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+import { ByteReader, ByteWriter, MAX_ENTRY_BYTES } from '../../../service.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
+import { NAME } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import {
   type Absence,
@@ -10,18 +11,24 @@ import {
   DEFAULT_SETTINGS,
   type Description,
   type Due,
+  EXPIRY,
   type Fork,
+  graceMillis,
   isOffsetOf,
+  isStreamKind,
   MAX_ANCESTORS,
   mediaTypeOf,
+  type Part,
+  readStreamOperation,
+  type Settings,
   STREAM_OPERATION,
+  STREAM_SETTINGS,
   STREAM_STATUS,
   type StreamOperation,
+  TEXT,
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
-import { Parts } from './parts.ts';
 import { type Objection, Producers } from './producers.ts';
-import { Stream } from './stream.ts';
 
 interface Log {
   readonly id: number;
@@ -309,3 +316,120 @@ export class Streams {
 /** A producer must learn that its append is stored, or that it was replaced, even if the stream was closed since. */
 const outranksClosure = ([status]: Objection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
+
+const MAX_OPERATION_BYTES = 4 * MAX_ENTRY_BYTES;
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Joins the parts of an operation that is longer than a command. The stock producer of Durable Streams sends a batch when it
+ * has passed a mebibyte, and stores nothing more after a refusal.
+ */
+class Parts {
+  /** What has come of the operation. It is all the state. */
+  received: Uint8Array = NOTHING;
+
+  add({ log, total, offset, bytes }: Part): CreateStream | AppendToStream | 'incomplete' | 'bad' {
+    const before = offset === 0 ? NOTHING : this.received;
+    this.received = NOTHING;
+    if (offset !== before.length || offset + bytes.length > total || total > MAX_OPERATION_BYTES) return 'bad';
+    const joined = Buffer.concat([before, bytes]);
+    if (joined.length === total) return decode(joined, log) ?? 'bad';
+    this.received = joined;
+    return 'incomplete';
+  }
+}
+
+function decode(bytes: Uint8Array, log: string): CreateStream | AppendToStream | null {
+  try {
+    const reader = new ByteReader(bytes);
+    const kind = reader.u8();
+    if (!isStreamKind(kind)) return null;
+    const operation = readStreamOperation(kind, reader);
+    reader.end();
+    if (operation.log !== log || !('records' in operation)) return null;
+    return operation.records.every(({ length }) => length <= MAX_ENTRY_BYTES) ? operation : null;
+  } catch {
+    return null;
+  }
+}
+
+interface Parentage {
+  readonly sourceId: number;
+  /** The records before this index are those of the source. */
+  readonly endIndex: number;
+  readonly anchor: number;
+  readonly subOffset: number;
+}
+
+/** What a log has beyond its records if it was created as a stream, or was ever used like one. */
+export class Stream {
+  readonly name: string;
+  /** That of its log. */
+  readonly id: number;
+  readonly settings: Settings;
+  readonly mediaType: string;
+  /** Null unless it is a fork. */
+  readonly parentage: Parentage | null;
+  /** 0: never. */
+  deadlineMillis = 0;
+  /** The last Stream-Seq. */
+  sequence = '';
+  producers: Producers | null = null;
+  /** How many streams name this one as their source. */
+  forks = 0;
+  /** Its log is gone, and it is kept for its forks. */
+  isDeleted = false;
+
+  constructor(name: string, id: number, settings: Settings, parentage: Parentage | null) {
+    this.name = name;
+    this.id = id;
+    this.settings = settings;
+    this.mediaType = mediaTypeOf(settings.contentType);
+    this.parentage = parentage;
+    if (settings.expiry === EXPIRY.at) this.deadlineMillis = Math.max(1, settings.expiryValue);
+  }
+
+  renew(timeMillis: number): void {
+    const { expiry, expiryValue: seconds } = this.settings;
+    if (expiry !== EXPIRY.ttl) return;
+    this.deadlineMillis = Math.min(timeMillis + seconds * 1000 + graceMillis(seconds), Number.MAX_SAFE_INTEGER);
+  }
+
+  isDue(timeMillis: number): boolean {
+    return this.deadlineMillis !== 0 && this.deadlineMillis <= timeMillis;
+  }
+
+  /** Its piece of a snapshot. */
+  encode(): Uint8Array {
+    const { parentage } = this;
+    const writer = new ByteWriter(128);
+    writer.ascii(this.name);
+    writer.u64(this.id);
+    STREAM_SETTINGS.write(writer, this.settings);
+    writer.u8(Number(parentage !== null));
+    if (parentage !== null)
+      for (const value of [parentage.sourceId, parentage.endIndex, parentage.anchor, parentage.subOffset])
+        writer.u64(value);
+    writer.u64(this.deadlineMillis);
+    writer.ascii(this.sequence);
+    writer.u64(this.forks);
+    writer.u8(Number(this.isDeleted));
+    this.producers?.write(writer);
+    return writer.written();
+  }
+
+  static decode(piece: Uint8Array): Stream {
+    const reader = new ByteReader(piece);
+    const [name, id, settings] = [reader.ascii(NAME), reader.u64(), STREAM_SETTINGS.read(reader)];
+    const parentage = reader.flag()
+      ? { sourceId: reader.u64(), endIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() }
+      : null;
+    const stream = new Stream(name, id, settings, parentage);
+    stream.deadlineMillis = reader.u64();
+    stream.sequence = reader.ascii(TEXT);
+    stream.forks = reader.u64();
+    stream.isDeleted = reader.flag();
+    if (!reader.isAtEnd) stream.producers = Producers.read(reader);
+    return stream;
+  }
+}

@@ -2,7 +2,7 @@
  * A stream's consumer that gets nothing, and a repeated delivery, leave no effects. So they are guessed from the requests, and the
  * leader replicates what it really has of them. A wrong guess, such as a value that resembles a request, changes no contents.
  */
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 
 const REQUEST = /\*(\d{1,3})\r\n\$\d\d?\r\n(xreadgroup|xautoclaim|xclaim|select)\r\n/gi;

@@ -1,8 +1,6 @@
 /** Rewrites effects that a server would judge again by its own clock, before it is fed with them. The log keeps the originals. */
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
-import { dropEmptyNode } from './empty-node.ts';
-import { streamOptions } from './stream-options.ts';
 import type { Guard } from './table.ts';
 
 /** Returns what is fed in place of `fed`, which is at first the effect itself. */
@@ -67,5 +65,55 @@ export class Rewriter {
       copied = effect.end;
     }
     return copied === 0 ? [bytes] : [Buffer.concat([...pieces, bytes.subarray(copied)])];
+  }
+}
+
+/**
+ * A trim by id can leave a node without entries at the head of a stream, and Redis 8.8 does not load an RDB with such a node.
+ * Trims up to the first entry, which removes no entry. It has no effects, so each server must run it for itself.
+ */
+const DROP_EMPTY_NODE = `#!lua flags=allow-oom
+if ARGV[1] then redis.call('SELECT', ARGV[1]) end
+if redis.call('TYPE', KEYS[1]).ok ~= 'stream' then return end
+local first = redis.call('XRANGE', KEYS[1], '-', '+', 'COUNT', 1)[1]
+redis.call('XTRIM', KEYS[1], 'MINID', first and first[1] or '18446744073709551615-18446744073709551615')`;
+
+/** Without `database`, for the one that is selected. */
+export const dropEmptyNode = (key: Buffer, ...database: readonly string[]): Buffer =>
+  command('EVAL', DROP_EMPTY_NODE, '1', key, ...database);
+
+/** How many words each option has, with its name. A threshold may have `=` or `~` before it. */
+const WIDTHS: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    nomkstream: 1,
+    keepref: 1,
+    delref: 1,
+    acked: 1,
+    idmpauto: 2,
+    idmp: 3,
+    maxlen: 2,
+    minid: 2,
+    limit: 2,
+  }),
+);
+
+interface StreamOptions {
+  /** For each option that is given, where its words begin and end. */
+  readonly given: ReadonlyMap<string, readonly [start: number, end: number]>;
+  /** Position of the first word that is no option: the id of a new entry. */
+  readonly end: number;
+}
+
+/** Reads the options of `XADD` and `XTRIM` as the server replicates them. `words` begin with the key. */
+export function streamOptions(words: readonly Buffer[]): StreamOptions {
+  const given = new Map<string, readonly [number, number]>();
+  for (let start = 1; ; ) {
+    const name = keyword(words[start]);
+    const width = WIDTHS.get(name);
+    if (width === undefined) return { given, end: start };
+    const hasSign = (name === 'maxlen' || name === 'minid') && /^[=~]$/.test(keyword(words[start + 1]));
+    const end = start + width + (hasSign ? 1 : 0);
+    given.set(name, [start, end]);
+    start = end;
   }
 }

@@ -1,8 +1,7 @@
 /** Notes the keys that the leader's effects may leave different on other servers, and has the leader replicate them whole. */
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
-import { dropEmptyNode } from './empty-node.ts';
-import { streamOptions } from './stream-options.ts';
+import { dropEmptyNode, streamOptions } from './rewriter.ts';
 import type { Guard } from './table.ts';
 
 /** Writes a key over with itself. ARGV: its database. */

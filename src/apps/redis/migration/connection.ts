@@ -1,7 +1,7 @@
 /** A connection to any Redis server, for keys and values of any bytes. It is never opened again, so nothing is executed twice. */
 import type { Socket } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../../../service.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';
 import type { Endpoint } from './endpoint.ts';
 

@@ -5,7 +5,7 @@
 
 import type { Socket } from 'node:net';
 import { idleClock, isScriptoriumError, pause, ScriptoriumError, systemClock } from '../../../service.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';
 import { expectLine } from '../replication/sync-link.ts';
 import { Changes, commandTableOf } from './changes.ts';

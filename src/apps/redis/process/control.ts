@@ -1,7 +1,7 @@
 /** The worker's own connection to its Redis server. Clients can close it (`CLIENT KILL`); it is then opened again. */
 import type { Socket } from 'node:net';
 import { pause } from '../../../service.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 import { dial, type Login } from './login.ts';
 

@@ -1,7 +1,7 @@
 /** Looks after a Redis server once a second: notices if it hangs, takes no connections, has changed, or has refused effects. */
 
 import { type Logger, PeriodicTask, pause, setStallAwareTimeout, systemClock } from '../../../service.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import type { Control } from './control.ts';
 import { dial } from './login.ts';
 

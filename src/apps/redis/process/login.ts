@@ -1,6 +1,6 @@
 /** How a worker reaches its Redis server: over a Unix socket, as a user of its own. */
 import { connect, type Socket } from 'node:net';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 
 export const WORKER_USER = 'scriptorium';
 

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { randomHex, setStallAwareTimeout, systemClock } from '../../../service.ts';
 import * as resp from '../../resp/encode.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
 import type { Control } from '../process/control.ts';
 import type { Position } from './replication-stream.ts';

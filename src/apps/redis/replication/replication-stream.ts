@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { pause } from '../../../service.ts';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import type { Login } from '../process/login.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 

@@ -1,6 +1,6 @@
 /** A connection on which the worker takes the part of a replica: a few lines of replies, and then a stream of bytes. */
 import type { Socket } from 'node:net';
-import { command } from '../../resp/encode-command.ts';
+import { command } from '../../resp/encode.ts';
 import { dial, type Login } from '../process/login.ts';
 
 const MAX_LINE_BYTES = 1024;

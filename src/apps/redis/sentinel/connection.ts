@@ -1,11 +1,12 @@
 /** One client at the Sentinel port: its questions, and the events that it has subscribed to. */
 
+import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { splitAddress } from '../../../hosting.ts';
 import * as resp from '../../resp/encode.ts';
 import { matchesGlob } from '../../resp/glob.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
-import { description, idOf, leaderFields, nil, push, sentinelFields, spaced, type Version } from './replies.ts';
+import type { OtherSentinel } from './other-sentinels.ts';
 import type { Leader, Sentinel } from './sentinel.ts';
 
 const MAX_WAITING = 64;
@@ -253,3 +254,42 @@ class Subscriptions {
     return push(version, [resp.bulk(command), name, resp.integer(this.count)]);
   }
 }
+
+type Version = 2 | 3;
+type Fields = Readonly<Record<string, string | number>>;
+
+const nil = (version: Version, inVersion2: string): string => (version === 3 ? '_\r\n' : inVersion2);
+
+const push = (version: Version, items: readonly string[]): string =>
+  `${version === 3 ? '>' : '*'}${items.length}\r\n${items.join('')}`;
+
+/** A Sentinel sends numbers as text too. */
+const description = (version: Version, fields: Fields): string =>
+  resp.map(version, Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, resp.bulk(`${value}`)])));
+
+/** An address as events have it. */
+function spaced(address: string): string {
+  const { host, port } = splitAddress(address);
+  return `${host} ${port}`;
+}
+
+/** Has the form of Redis' run id. */
+const idOf = (address: string): string => createHash('sha1').update(address).digest('hex');
+
+function serverFields(name: string, address: string, flags: string): Fields {
+  const { host, port } = splitAddress(address);
+  return { name, ip: host, port, runid: idOf(address), flags };
+}
+
+/** No Sentinel has a vote, so the word of one is enough. */
+const leaderFields = (name: string, { address, term }: Leader, otherSentinels: number): Fields => ({
+  ...serverFields(name, address, 'master'),
+  'role-reported': 'master',
+  'config-epoch': term,
+  'num-slaves': 0,
+  'num-other-sentinels': otherSentinels,
+  quorum: 1,
+});
+
+const sentinelFields = ({ address, isDown }: OtherSentinel): Fields =>
+  serverFields(idOf(address), address, isDown ? 's_down,sentinel,disconnected' : 'sentinel');

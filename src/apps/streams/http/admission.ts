@@ -5,8 +5,7 @@ import { ANYBODY, type Caller, NOBODY } from './access.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
 import type { RequestHead } from './listener.ts';
-import type { TokenEntry } from './token-file.ts';
-import type { Tokens } from './tokens.ts';
+import type { TokenEntry, Tokens } from './token-file.ts';
 
 /** An answer of the port itself. The request has not reached the handler. */
 export class Refusal {

@@ -1,15 +1,26 @@
 /** An HTTP port for a handler: chooses the library, admits requests, drops slow clients, and stops in order. */
 
-import { addressOf, chooseUws, descriptorBudget, isLoopback, type TransportChoice } from '../../../hosting.ts';
-import { type Logger, ScriptoriumError, type ServiceMetric } from '../../../service.ts';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import {
+  addressOf,
+  chooseUws,
+  descriptorBudget,
+  isLoopback,
+  type Security,
+  type TransportChoice,
+} from '../../../hosting.ts';
+import { counter, gauge, type Logger, ScriptoriumError, type ServiceMetric } from '../../../service.ts';
 import { admit, busy, Refusal, type Rules } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
 import type { Handler } from './exchange.ts';
+import { type Followed, follow } from './followed.ts';
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts';
 import type { HttpListener, ListenerOptions, RequestHead, Responder } from './listener.ts';
 import { listenWithNode } from './node-http.ts';
-import { openProtection, type Protection, type ProtectionOptions } from './protection.ts';
-import { type HttpStatus, httpMetrics } from './status.ts';
+import { readTokenFile, Tokens } from './token-file.ts';
 import { listenWithUws } from './uws-http.ts';
 
 export interface HttpPortOptions extends ProtectionOptions {
@@ -181,4 +192,125 @@ export class HttpPort implements CallHost {
     this.#protection.certificate?.close();
     await this.#listener.close();
   }
+}
+
+interface ProtectionOptions {
+  readonly host: string;
+  /** The worker's. */
+  readonly security: Security;
+  /** Path of the token file. Default: everybody may do everything. */
+  readonly tokens?: string | undefined;
+  /** Directory with `tls.key` and `tls.crt`. Default: the worker's certificate off loopback, and no TLS on it. */
+  readonly certificate?: string | undefined;
+  readonly log: Logger;
+}
+
+interface Protection {
+  readonly tokens: Followed<Tokens> | null;
+  readonly certificate: Followed<SecureContextOptions> | null;
+}
+
+const refuse = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
+
+function check({ host, security: { credentials, insecure }, tokens, certificate }: ProtectionOptions): void {
+  const remedy = 'make one with `scriptorium token add`, and give its file as `tokens` (--http-tokens)';
+  if (tokens === undefined && credentials !== null)
+    throw refuse(`the other ports of this worker ask for certificates, so the HTTP port needs tokens: ${remedy}`);
+  if (isLoopback(host) || insecure) return;
+  if (tokens === undefined) throw refuse(`the HTTP port listens on ${host} only with tokens: ${remedy}`);
+  if (credentials === null && certificate === undefined)
+    throw refuse(
+      `the HTTP port listens on ${host} only with TLS: give the worker certificates (--tls), ` +
+        'or give a directory with tls.key and tls.crt as `certificate` (--http-certificate)',
+    );
+}
+
+function certificateIn(directory: string, log: Logger): Promise<Followed<SecureContextOptions>> {
+  const paths = [join(directory, 'tls.key'), join(directory, 'tls.crt')] as const;
+  const read = async (): Promise<SecureContextOptions> => {
+    try {
+      const settings = { key: await readFile(paths[0]), cert: await readFile(paths[1]) };
+      if (!new X509Certificate(settings.cert).checkPrivateKey(createPrivateKey(settings.key)))
+        throw new Error('tls.key does not fit tls.crt');
+      createSecureContext(settings);
+      return settings;
+    } catch (cause) {
+      const message = `cannot use the certificate in ${directory}: ${(cause as Error).message}`;
+      throw new ScriptoriumError('BAD_CERTIFICATE', message, { cause });
+    }
+  };
+  return follow(paths, read, log);
+}
+
+function certificateOfWorker({ credentials }: Security): Followed<SecureContextOptions> | null {
+  if (credentials === null) return null;
+  const followed: Followed<SecureContextOptions> = {
+    get value() {
+      return credentials.settings;
+    },
+    problem: null,
+    onChange: null,
+    close: credentials.onChange(() => followed.onChange?.()),
+  };
+  return followed;
+}
+
+/**
+ * Decides how the port is protected, and refuses what would let everybody in. Rejects with BAD_OPTION or BAD_CERTIFICATE. The
+ * caller closes both parts.
+ */
+async function openProtection(options: ProtectionOptions): Promise<Protection> {
+  check(options);
+  const { host, security, tokens: path, certificate: directory, log } = options;
+  const tokens =
+    path === undefined ? null : await follow([path], async () => new Tokens(await readTokenFile(path)), log);
+  try {
+    if (directory !== undefined) return { tokens, certificate: await certificateIn(directory, log) };
+    return { tokens, certificate: isLoopback(host) ? null : certificateOfWorker(security) };
+  } catch (error) {
+    tokens?.close();
+    throw error;
+  }
+}
+
+/** It is `http` in the `/status` of the worker's admin port. */
+export interface HttpStatus {
+  readonly address: string;
+  readonly library: 'uws' | 'node';
+  readonly hasTls: boolean;
+  readonly hasTokens: boolean;
+  /** Why the token file or the certificate cannot be read again, so that the former one is still in use. */
+  readonly problem: string | null;
+  readonly connections: number;
+  readonly maxConnections: number;
+  /** Requests whose responses are not complete. */
+  readonly requests: number;
+  /** Those of them that are long polls or streams of events. */
+  readonly waitingReaders: number;
+  /** Bytes of bodies that are not answered yet. */
+  readonly bufferedBytes: number;
+  /** Bytes of responses that wait for their clients. */
+  readonly unsentBytes: number;
+  /** Requests that were ended because their clients were too slow, since the start. */
+  readonly slowClients: number;
+  /** Responses since the start, by status code. */
+  readonly responses: Readonly<Record<number, number>>;
+}
+
+export function httpMetrics(status: HttpStatus): readonly ServiceMetric[] {
+  const responses = Object.entries(status.responses).map(([code, value]) => ({ labels: { code }, value }));
+  return [
+    gauge('scriptorium_http_connections', 'Open connections to the HTTP port.', status.connections),
+    gauge('scriptorium_http_max_connections', 'Connections that the HTTP port takes at most.', status.maxConnections),
+    gauge('scriptorium_http_waiting_readers', 'Open long polls and streams of events.', status.waitingReaders),
+    gauge('scriptorium_http_buffered_bytes', 'Bodies of requests that are not answered yet.', status.bufferedBytes),
+    gauge('scriptorium_http_unsent_bytes', 'Responses that wait for their clients.', status.unsentBytes),
+    gauge(
+      'scriptorium_http_stale_files',
+      '1 if the token file or the certificate cannot be read again, else 0.',
+      status.problem === null ? 0 : 1,
+    ),
+    counter('scriptorium_http_responses_total', 'Responses, by status code.', responses),
+    counter('scriptorium_http_slow_clients_total', 'Requests that were ended for a slow client.', status.slowClients),
+  ];
 }

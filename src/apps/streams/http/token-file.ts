@@ -1,6 +1,7 @@
 /** The file with the bearer tokens of the HTTP port. It holds only their hashes. docs/reference/http-port.md has the format. */
-import { createHash } from 'node:crypto';
+import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { randomHex, ScriptoriumError } from '../../../service.ts';
 import type { Caller } from './access.ts';
 
@@ -13,7 +14,7 @@ export interface TokenEntry extends Caller {
 }
 
 /** A token is 256 random bits, so no slow hash is needed to keep it from being guessed. */
-export const hashOf = (token: string): Buffer => createHash('sha256').update(token).digest();
+const hashOf = (token: string): Buffer => createHash('sha256').update(token).digest();
 
 export function newToken(name: string, { read, write }: Caller): { token: string; entry: TokenEntry } {
   const token = `sct_${randomHex(32)}`;
@@ -50,5 +51,34 @@ export async function readTokenFile(path: string): Promise<readonly TokenEntry[]
   } catch (cause) {
     const message = `cannot use ${path}: ${(cause as Error).message}; \`scriptorium token add\` makes such a file`;
     throw new ScriptoriumError('BAD_OPTION', message, { cause });
+  }
+}
+
+/** This much of a hash finds the candidates. Its timing tells nothing about a token, and the whole is compared in constant time. */
+const KEY_BYTES = 4;
+
+/** Finds who holds a token. */
+export class Tokens {
+  readonly #byKey = new Map<number, { readonly hash: Buffer; readonly entry: TokenEntry }[]>();
+
+  constructor(entries: readonly TokenEntry[]) {
+    for (const entry of entries) {
+      const hash = Buffer.from(entry.sha256, 'hex');
+      const key = hash.readUIntLE(0, KEY_BYTES);
+      this.#byKey.set(key, [...(this.#byKey.get(key) ?? []), { hash, entry }]);
+    }
+  }
+
+  find(token: string): TokenEntry | undefined {
+    return this.#byHash(hashOf(token));
+  }
+
+  /** Whether a token of an earlier file is still valid, with the same rights. */
+  has(entry: TokenEntry): boolean {
+    return isDeepStrictEqual(this.#byHash(Buffer.from(entry.sha256, 'hex')), entry);
+  }
+
+  #byHash(hash: Buffer): TokenEntry | undefined {
+    return this.#byKey.get(hash.readUIntLE(0, KEY_BYTES))?.find((it) => timingSafeEqual(it.hash, hash))?.entry;
   }
 }

@@ -3,15 +3,15 @@
  * that it has not run.
  */
 
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
 import { asCommonJs } from '../../../hosting.ts';
-import { optionsCheck, rules } from '../../../service.ts';
+import { optionsCheck, rules, ScriptoriumError, systemClock, textOf } from '../../../service.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
 import { releaseOf } from '../release.ts';
 import { chanceOf } from './chance.ts';
 import { drawSteps, type Inputs, type Sources, sourcesOf } from './sequence.ts';
-import { shrink } from './shrink.ts';
-import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
-import { Trials } from './trials.ts';
+import type { CheckFailure, Description, Ending, Finding, Setup, Step, Trial, Verdict } from './steps.ts';
 
 /** Inputs by the name of their command or query. A state machine of bytes has one kind: bytes, or a text for its UTF-8. */
 export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'> =
@@ -195,5 +195,74 @@ class Coverage {
     const remedy =
       'give inputs that get through in the options `commands` and `queries`; an empty list leaves a name out';
     return [`${what}:`, ...examples, remedy].join('\n');
+  }
+}
+
+/** Each attempt loads the state machine's module several times. */
+const MAX_ATTEMPTS = 400;
+
+/**
+ * Shortens a failing sequence by leaving out ever smaller runs of steps, as delta debugging does. Unless the attempts run out,
+ * no single step of the result can be left out. `stillFails` resolves with the steps up to the failure, or null.
+ */
+async function shrink<Step>(
+  failing: readonly Step[],
+  stillFails: (steps: readonly Step[]) => Promise<readonly Step[] | null>,
+): Promise<readonly Step[]> {
+  let steps = failing;
+  let attempts = 0;
+  for (let size = Math.ceil(steps.length / 2); size > 0; ) {
+    const before = steps.length;
+    for (let start = 0; start < steps.length && attempts++ < MAX_ATTEMPTS; ) {
+      const shorter = await stillFails(steps.toSpliced(start, size));
+      if (shorter === null) start += size;
+      else steps = shorter;
+    }
+    if (size > 1 || steps.length === before) size = size === 1 ? 0 : Math.ceil(size / 2);
+  }
+  return steps;
+}
+
+const TIMEOUT_MILLIS = 60_000;
+
+/**
+ * Runs the trials of `checkMachine` in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
+ * or blocks the thread.
+ */
+class Trials {
+  readonly #thread: Worker;
+  readonly #ended = new AbortController();
+  readonly description: Promise<Description>;
+
+  constructor(setup: Setup) {
+    // The loaders of a test runner would only slow the thread down.
+    this.#thread = new Worker(new URL('./thread.js', import.meta.url), { workerData: setup, execArgv: [] });
+    this.#thread.on('error', (error) => this.#ended.abort(error));
+    this.#thread.on('exit', (code) => this.#ended.abort(new Error(`it has ended its thread with code ${code}`)));
+    this.description = this.#answer();
+  }
+
+  run(trial: Trial): Promise<Verdict> {
+    this.#thread.postMessage(trial);
+    return this.#answer();
+  }
+
+  async close(): Promise<void> {
+    await this.#thread.terminate();
+  }
+
+  async #answer<Answer>(): Promise<Answer> {
+    const { signal } = this.#ended;
+    const late = (): void => this.#ended.abort(new Error(`it has not answered for ${TIMEOUT_MILLIS / 1000} s`));
+    const cancel = systemClock.setTimer(TIMEOUT_MILLIS, late);
+    try {
+      return (await once(this.#thread, 'message', { signal }))[0];
+    } catch (error) {
+      const cause = signal.reason ?? error;
+      const message = `the state machine cannot be checked: ${textOf(cause)}`;
+      throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
+    } finally {
+      cancel();
+    }
   }
 }

@@ -1,7 +1,6 @@
 /** Runs the same steps on instances that are treated as differently as workers are, and finds which treatment matters. */
 import { becomeHost } from './host.ts';
-import { Instance, Misuse, type Observation } from './instance.ts';
-import type { Loader } from './modules.ts';
+import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
 import type { CheckFailure, Finding, Step, Verdict } from './steps.ts';
 
 interface Treatment {

@@ -1,4 +1,7 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
+
+import { compileFunction } from 'node:vm';
+import { HOST_REQUIRE, loadProgram } from '../../../hosting.ts';
 import { Entry, type StateMachine, textOf } from '../../../service.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { refusalCount } from '../../typed/runtime/ambient.ts';
@@ -6,9 +9,8 @@ import { FIRE_TIMERS } from '../../typed/timers/format.ts';
 import type { TimerTable } from '../../typed/timers/table.ts';
 import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';
 import { START_MILLIS } from './host.ts';
-import type { Module } from './modules.ts';
 import { show } from './show.ts';
-import type { CheckFailure, Outcome, Step } from './steps.ts';
+import type { CheckFailure, Outcome, Setup, Step } from './steps.ts';
 
 export interface Observation {
   /** Null if the step is no call. */
@@ -115,4 +117,31 @@ function typedOutcome(answer: Uint8Array): Outcome {
     return { ending: 'failed', text: `throws ${typeof value === 'string' ? value : show(value)}` };
   const { code, data } = value as RefusalFields;
   return { ending: 'refused', text: `is refused with ${code}${data === undefined ? '' : ` ${show(data)}`}` };
+}
+
+/** Makes state machines that share one instance of their module. */
+type Module = () => StateMachine;
+export type Loader = () => Promise<Module>;
+
+/** Loads a state machine's module again and again, each time with top-level variables of its own. */
+export const exactLoader =
+  ({ bundle, home, machineOptions }: Setup): Loader =>
+  async () =>
+    moduleOf(await loadProgram(bundle, home), machineOptions);
+
+/** An ECMAScript module is compiled at each load and never freed; a function is not. Needs `loadProgram` to have run. */
+export function quickLoader(setup: Setup): Loader {
+  if (setup.commonJs === null) return exactLoader(setup);
+  const run = compileFunction(`'use strict'; { ${setup.commonJs} }`, ['module', 'require']);
+  return async () => {
+    const module = { exports: {} as { default?: { default?: unknown } } };
+    run(module, Reflect.get(globalThis, HOST_REQUIRE));
+    const exported = module.exports.default;
+    return moduleOf(exported?.default ?? exported, setup.machineOptions);
+  };
+}
+
+function moduleOf(factory: unknown, options: unknown): Module {
+  if (typeof factory !== 'function') throw new TypeError('its default export is no function');
+  return Object.assign(() => factory(structuredClone(options)), factory);
 }

@@ -7,7 +7,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';
 import { compare } from './compare.ts';
 import type { JsonSchema } from './from-schema.ts';
-import { exactLoader, quickLoader } from './modules.ts';
+import { exactLoader, quickLoader } from './instance.ts';
 import type { Description, InputSchemas, Setup, Trial } from './steps.ts';
 
 function jsonSchemaOf({ schema }: Handler): JsonSchema | 'none' | 'unknown' {

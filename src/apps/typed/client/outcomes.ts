@@ -7,7 +7,14 @@ import {
   type LogService,
   ScriptoriumError,
 } from '../../../service.ts';
-import { type CallOutcome, decodeOutcomes, OUTCOME, type RefusalFields } from '../format/calls.ts';
+import {
+  type CallOutcome,
+  decodeOutcomes,
+  type MachineDescription,
+  OUTCOME,
+  type RefusalFields,
+  TYPED_QUERY,
+} from '../format/calls.ts';
 import { Refusal } from '../format/refusal.ts';
 import { decodeValue } from '../values/index.ts';
 
@@ -81,3 +88,7 @@ function decode(bytes: Uint8Array): unknown {
     throw unreadable(cause);
   }
 }
+
+/** Asks a typed state machine what it is, for a caller that does not have its type. */
+export const describeMachine = async (service: LogService, options: CallOptions): Promise<MachineDescription> =>
+  (await ask(service, 'describe', Uint8Array.of(TYPED_QUERY.describe), options)) as MachineDescription;

@@ -15,11 +15,11 @@ import {
   TYPED_QUERY,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
-import { guardAmbient, within } from './ambient.ts';
+import { decodeValue, encodeValue } from '../values/index.ts';
+import { guardAmbient, replace, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
 import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';
-import { allowCloningDrafts } from './structured-clone.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
@@ -115,4 +115,20 @@ function ofLogs<Result>(what: string, run: () => Result): Result {
   } catch (error) {
     throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
   }
+}
+
+let isInstalled = false;
+
+/** The native `structuredClone` refuses proxies. Inside a machine, it is to copy parts of the state like any other data. */
+function allowCloningDrafts(): void {
+  if (isInstalled) return;
+  isInstalled = true;
+  replace(globalThis, 'structuredClone', (self, given, original) => {
+    try {
+      return original.apply(self, given);
+    } catch (error) {
+      if ((error as Error | undefined)?.name !== 'DataCloneError') throw error;
+      return decodeValue(encodeValue(given[0], 'structuredClone: value'));
+    }
+  });
 }

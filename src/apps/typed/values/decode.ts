@@ -1,6 +1,13 @@
 import { isUtf8 } from 'node:buffer';
-import { MalformedValue } from './errors.ts';
-import { FORMAT_VERSION, hasLoneSurrogate, isCount, MAX_VALUE_BYTES, MAX_VALUE_OBJECTS, TAG } from './format.ts';
+import {
+  FORMAT_VERSION,
+  hasLoneSurrogate,
+  isCount,
+  MAX_VALUE_BYTES,
+  MAX_VALUE_OBJECTS,
+  MalformedValue,
+  TAG,
+} from './format.ts';
 import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
 
 const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);

@@ -5,7 +5,7 @@
  */
 
 import { inspect } from 'node:util';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 import { notData, stepTo } from './kinds.ts';
 import type { Container, Stored } from './nodes.ts';
 import { checkValue, unwrap } from './walk.ts';

@@ -1,5 +1,12 @@
-import { UnstorableValue } from './errors.ts';
-import { FORMAT_VERSION, hasLoneSurrogate, isCount, MAX_VALUE_BYTES, MAX_VALUE_OBJECTS, TAG } from './format.ts';
+import {
+  FORMAT_VERSION,
+  hasLoneSurrogate,
+  isCount,
+  MAX_VALUE_BYTES,
+  MAX_VALUE_OBJECTS,
+  TAG,
+  UnstorableValue,
+} from './format.ts';
 import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
 import { Container, Leaf } from './nodes.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';

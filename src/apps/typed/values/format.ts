@@ -1,4 +1,4 @@
-/** The constants of the value format, which docs/internals/value-format.md describes. */
+/** The constants and errors of the value format, which docs/internals/value-format.md describes. */
 
 export const FORMAT_VERSION = 1;
 
@@ -31,3 +31,31 @@ export const isCount = (value: number) => Object.is(value >>> 0, value);
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 export const hasLoneSurrogate = (text: string) => LONE_SURROGATE.test(text);
+
+export class UnstorableValue extends TypeError {
+  /** How many this thread has made. An outcome has only the message, and `checkMachine` must tell them from other errors. */
+  static count = 0;
+  override readonly name = 'UnstorableValue';
+  readonly #reason: string;
+  #path = '';
+
+  constructor(reason: string) {
+    super(reason);
+    this.#reason = reason;
+    UnstorableValue.count++;
+  }
+
+  /** Puts `step` before the path. Paths are built while the error travels up, so a walk that succeeds pays nothing. */
+  static under(step: string, error: unknown): unknown {
+    if (!(error instanceof UnstorableValue)) return error;
+    error.#path = step + error.#path;
+    const path = error.#path.length > 200 ? `${error.#path.slice(0, 120)}…${error.#path.slice(-60)}` : error.#path;
+    error.message = `${path} ${error.#reason}`;
+    return error;
+  }
+}
+
+/** Bytes that no `encodeValue` or `Store.snapshot` of this version has made. */
+export class MalformedValue extends Error {
+  override readonly name = 'MalformedValue';
+}

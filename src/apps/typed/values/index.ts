@@ -1,4 +1,4 @@
 export { decodeValue } from './decode.ts';
 export { encodeValue } from './encode.ts';
-export { MalformedValue, UnstorableValue } from './errors.ts';
+export { MalformedValue, UnstorableValue } from './format.ts';
 export { Store } from './store.ts';

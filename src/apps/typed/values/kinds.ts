@@ -1,7 +1,7 @@
 /** What plain data is. Encoder and store both ask here, so they accept the same values. */
 
 import { types } from 'node:util';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 
 export type Primitive = undefined | null | boolean | number | bigint | string;
 export type ContainerKind = 'object' | 'array' | 'map' | 'set';

@@ -1,5 +1,5 @@
 import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 import { addItem, shiftItems } from './hash.ts';
 import { hole, isIndex, MAX_ENTRIES, stepTo, strayProperty, tooMany } from './kinds.ts';
 import { type List, NODE, type Stored } from './nodes.ts';

@@ -1,7 +1,7 @@
 /** The drafts of objects, Maps and Sets. */
 
 import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 import { addTerm, TERM } from './hash.ts';
 import { checkedKey, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
 import { type Entry, NODE, type Stored, type Table } from './nodes.ts';

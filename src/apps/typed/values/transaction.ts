@@ -1,6 +1,6 @@
 import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 import { isPrimitive, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { ListDraft } from './list-draft.ts';
 import { Container, copyOf, Leaf, List, type Stored, type Table } from './nodes.ts';

@@ -1,7 +1,7 @@
 /** Reads a value that may be made of native objects, drafts and nodes, in any mixture. */
 
 import { types } from 'node:util';
-import { UnstorableValue } from './errors.ts';
+import { UnstorableValue } from './format.ts';
 import {
   type ContainerKind,
   hole,

@@ -1,7 +1,7 @@
 /** `call`: runs a command or query of a typed state machine. Only its result goes to standard output. */
 
-import { describeMachine } from '../../../apps/typed/client/describe.ts';
 import { type MachineType, machineClient } from '../../../apps/typed/client/machine-client.ts';
+import { describeMachine } from '../../../apps/typed/client/outcomes.ts';
 import type { MachineDescription } from '../../../apps/typed/format/calls.ts';
 import { isRefusal } from '../../../apps/typed/format/refusal.ts';
 import { nearest } from '../../../base/options.ts';

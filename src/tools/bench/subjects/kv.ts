@@ -1,6 +1,6 @@
 /** SET commands through the Redis protocol, to a worker or to any Redis. */
 
-import { command as encode } from '../../../apps/resp/encode-command.ts';
+import { command as encode } from '../../../apps/resp/encode.ts';
 import type { Reply } from '../../../apps/resp/reply-parser.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Calls, MeasuredSystem, Subject } from '../../load/subject.ts';

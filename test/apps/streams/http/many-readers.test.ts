@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { test } from 'node:test';
-import type { HttpStatus } from '../../../../src/apps/streams/http/status.ts';
+import type { HttpStatus } from '../../../../src/apps/streams/http/port.ts';
 import { Cluster } from '../../../../src/tools/cluster/cluster.ts';
 import { budget } from '../../../harness/tier.ts';
 import { LIBRARIES } from './ports.ts';

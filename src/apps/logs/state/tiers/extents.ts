@@ -4,7 +4,6 @@
  */
 import type { Extent } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
-import { packNumbers, unpackNumbers } from './varints.ts';
 
 const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
@@ -92,4 +91,30 @@ export class Extents {
     this.#ledger.use(pack, bytes);
     this.#byteLength += bytes;
   }
+}
+
+const BASE = 128;
+
+/** Varints: whole numbers in a string, seven bits to a character. No other kind of value holds a few bytes in as little memory. */
+function packNumbers(numbers: readonly number[]): string {
+  const codes: number[] = [];
+  for (let number of numbers) {
+    for (; number >= BASE; number = Math.floor(number / BASE)) codes.push(BASE + (number % BASE));
+    codes.push(number);
+  }
+  return String.fromCharCode(...codes);
+}
+
+function unpackNumbers(text: string): number[] {
+  const numbers: number[] = [];
+  for (let at = 0, number = 0, scale = 1; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    number += (code % BASE) * scale;
+    scale *= BASE;
+    if (code >= BASE) continue;
+    numbers.push(number);
+    number = 0;
+    scale = 1;
+  }
+  return numbers;
 }
