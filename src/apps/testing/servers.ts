@@ -110,6 +110,8 @@ export class Servers {
   async #roll(release: Release): Promise<void> {
     this.#release = release;
     for (const id of WORKERS) {
+      await this.#rig.workers.get(id)?.stop();
+      this.#rig.workers.delete(id); // if it does not start again, nobody must wait for it
       await this.#startWorker(id);
       await this.#allReady();
     }

@@ -51,3 +51,14 @@ test('a module that cannot be loaded fails the start', async () => {
   const starting = testCluster(pathToFileURL(join(directory, 'bad.ts')));
   await assert.rejects(starting, { code: 'STATE_MACHINE_FAILED', message: /no state/ });
 });
+
+test('a deploy whose code loads on the first worker but not on the second is taken back', async (context) => {
+  const machine = 'export default () => ({ apply: (command) => command, read: (query) => query });';
+  const directory = writeTree({ 'old.ts': machine });
+  const once = `import { mkdirSync } from 'node:fs'; mkdirSync(${JSON.stringify(join(directory, 'loaded'))});`;
+  writeTree({ 'new.ts': once + machine }, directory);
+  const cluster = await testCluster(pathToFileURL(join(directory, 'old.ts')));
+  context.after(cluster.close);
+  await assert.rejects(cluster.deploy(pathToFileURL(join(directory, 'new.ts'))), { message: /EEXIST/ });
+  await cluster.killLeader();
+});
