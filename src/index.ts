@@ -3,6 +3,7 @@
  * @packageDocumentation
  */
 
+export type { GroupStatus } from './apps/logs/format/groups.ts';
 export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/status.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
 export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
