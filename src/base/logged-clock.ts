@@ -42,6 +42,9 @@ export class LoggedClock {
     return Math.floor(this.#read().logged);
   }
 
+  /** A timer for whoever waits for a logged time. If a test moves the time, it fires early. */
+  readonly setTimer: Clock['setTimer'] = (millis, callback) => this.#clock.setTimer(millis, callback);
+
   /** Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log. */
   stamp(atLeastMillis: number): number {
     const { logged, at, refused } = this.#read();

@@ -10,6 +10,7 @@ import {
   optionsCheck,
   rules,
   ScriptoriumError,
+  type ServiceFactory,
   silentLogger,
   systemClock,
 } from '../../service.ts';
@@ -34,6 +35,11 @@ export interface TestClusterOptions {
    */
   readonly machineOptions?: unknown;
   /**
+   * Your own services by their names, as for `startWorker`.
+   * @defaultValue none
+   */
+  readonly services?: Readonly<Record<string, ServiceFactory>>;
+  /**
    * Receives what the servers log, such as errors that commands throw. `console` fits.
    * @defaultValue none: nothing is logged
    */
@@ -46,7 +52,8 @@ export interface TestClock {
   readonly now: number;
   /**
    * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each fires
-   * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time.
+   * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time. Services whose
+   * `wakeAt` has come are woken at the end, and not waited for.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries.
    */
@@ -94,6 +101,7 @@ export interface TestCluster<Of extends Machine = Machine> {
 const checkOptions = optionsCheck<TestClusterOptions>({
   realTime: rules.BOOLEAN,
   machineOptions: rules.ANYTHING,
+  services: rules.ANYTHING, // the workers check them
   logger: rules.LOGGER,
 });
 /** The last time that a `Date` can hold. */
@@ -114,9 +122,14 @@ export async function testCluster<Of extends Machine = Machine>(
   options: TestClusterOptions = {},
 ): Promise<TestCluster<Of>> {
   checkOptions(options);
-  const { realTime = false, machineOptions, logger = silentLogger } = options;
+  const { realTime = false, machineOptions, services, logger = silentLogger } = options;
   const clock = new MovableClock(realTime);
-  const servers = await Servers.start(await releaseOf(machine), { clock: clock.source, logger, machineOptions });
+  const servers = await Servers.start(await releaseOf(machine), {
+    clock: clock.source,
+    logger,
+    machineOptions,
+    services,
+  });
   const service = await Client.connect({ workers: servers.addresses });
   const [faults, advances] = [new OneAtATime(), new OneAtATime()];
   let closing: Promise<void> | undefined;
@@ -193,12 +206,31 @@ class MovableClock {
   readonly #startMillis = systemClock.wallMillis();
   readonly #startedAt: number | null;
   #advancedMillis = 0;
+  /** Each ends the sleep of a service that waits for a logged time. */
+  readonly #sleepers = new Set<() => void>();
 
   /**
    * For the workers. Its monotonic time moves with its date, so that `LoggedClock` takes an advance for time that has
    * passed, not for a wrong clock.
    */
-  readonly source: Clock = { ...systemClock, now: () => this.nowMillis, wallMillis: () => this.nowMillis };
+  readonly source: Clock = {
+    ...systemClock,
+    now: () => this.nowMillis,
+    wallMillis: () => this.nowMillis,
+    setTimer: (millis, callback) => {
+      const cancel = (): void => {
+        this.#sleepers.delete(wake);
+        cancelTimer();
+      };
+      const wake = (): void => {
+        cancel();
+        callback();
+      };
+      const cancelTimer = systemClock.setTimer(millis, wake);
+      this.#sleepers.add(wake);
+      return cancel;
+    },
+  };
 
   constructor(isRunning: boolean) {
     this.#startedAt = isRunning ? systemClock.now() : null;
@@ -218,6 +250,7 @@ class MovableClock {
       this.#moveTo(nextMillis);
     }
     this.#moveTo(end);
+    for (const wake of [...this.#sleepers]) wake();
   }
 
   #moveTo(millis: number): void {

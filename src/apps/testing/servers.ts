@@ -1,7 +1,7 @@
 /** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
 
 import { basename } from 'node:path';
-import type { ScribeNode, WorkerNode } from '../../index.ts';
+import type { ScribeNode, WorkerNode, WorkerNodeOptions } from '../../index.ts';
 import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
 import type { Release } from './release.ts';
 import { Rig } from './rig.ts';
@@ -16,6 +16,7 @@ export interface ServersOptions {
   readonly logger: Logger;
   /** The argument of the state machine's factory. */
   readonly machineOptions: unknown;
+  readonly services: WorkerNodeOptions['services'];
 }
 
 export class Servers {
@@ -127,12 +128,12 @@ export class Servers {
   }
 
   async #startWorker(id: string): Promise<void> {
-    const { clock, logger, machineOptions } = this.#options;
+    const { clock, logger, machineOptions, services } = this.#options;
     const { module, bundle } = this.#release;
     const machine = { module, name: this.#machineName, options: machineOptions };
     // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
     const overrides = { clock, bundle, execArgv: [] };
-    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger }, overrides));
+    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
   }
 
   #watch(server: ScribeNode | WorkerNode): void {

@@ -40,7 +40,12 @@ export class Services {
     this.#snapshots = snapshots;
     this.#scheduler = scheduler;
     driver.tally.watch = (batch) => this.#committed(batch);
-    this.#supervision = { clock: systemClock, log: options.log, contextOf: (signal) => this.#contextOf(signal) };
+    this.#supervision = {
+      clock: systemClock,
+      alarmClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
+      log: options.log,
+      contextOf: (signal) => this.#contextOf(signal),
+    };
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,

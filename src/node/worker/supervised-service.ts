@@ -38,6 +38,8 @@ export const FAILED_SERVICE = {
 
 export interface Supervision {
   readonly clock: Clock;
+  /** For `wakeAt`. Its timers may fire early. */
+  readonly alarmClock: Clock;
   readonly log: Logger;
   contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'>;
 }
@@ -206,7 +208,7 @@ export class SupervisedService {
   #make(factory: ServiceFactory): void {
     const ending = new AbortController();
     const context = this.#parts.contextOf(ending.signal);
-    const alarm = new Alarm(this.#parts.clock, context, () => this.#wake());
+    const alarm = new Alarm(this.#parts.alarmClock, context, () => this.#wake());
     const instance: Instance = { worker: { ...context, wakeAt: (at) => alarm.set(at) }, ending, alarm, hooks: {} };
     this.#instance = instance;
     this.tell('its factory', () => {

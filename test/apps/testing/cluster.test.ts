@@ -4,7 +4,9 @@ import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import type { ServiceFactory } from '../../../src/service.ts';
 import { testCluster } from '../../../src/testing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import metronome from './machines/metronome.ts';
@@ -75,4 +77,18 @@ test('a machine that workers cannot find is refused', async () => {
   });
   const { next } = await import(join(directory, 'two.mjs'));
   await assert.rejects(testCluster(next), /two\.mjs makes 2 state machines/);
+});
+
+test("a user's service runs, and is woken as soon as the clock has passed its time", async (context) => {
+  const woken: number[] = [];
+  const alarm: ServiceFactory = ({ wakeAt, loggedMillis }) => {
+    wakeAt(loggedMillis() + YEAR_MILLIS);
+    return { wake: async () => void woken.push(loggedMillis()) };
+  };
+  const cluster = await testCluster(metronome, { services: { alarm } });
+  context.after(cluster.close);
+  await cluster.clock.advance(YEAR_MILLIS - 1);
+  await cluster.clock.advance(1);
+  await turn();
+  assert.deepEqual(woken, [cluster.clock.now]);
 });

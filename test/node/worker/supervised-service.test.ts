@@ -18,7 +18,12 @@ function supervise(factory: (worker: WorkerContext) => unknown) {
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
   const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as WorkerContext;
-  const service = new SupervisedService('own', factory as ServiceFactory, { clock, log: silentLogger, contextOf });
+  const service = new SupervisedService('own', factory as ServiceFactory, {
+    clock,
+    alarmClock: clock,
+    log: silentLogger,
+    contextOf,
+  });
   service.isRequired = true;
   service.start();
   const pass = async (millis: number): Promise<void> => {
