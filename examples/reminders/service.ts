@@ -8,7 +8,7 @@ export function reminderService(url: string): ServiceFactory {
   return (worker) => {
     let state: { count: number; next?: Reminder } = { count: 0 };
     return {
-      applied(report: typeof state) {
+      applied(report: typeof state = { count: 0 }) {
         state = report;
         worker.wakeAt(state.next?.dueMillis ?? null);
         worker.resumeWrites();
@@ -22,6 +22,7 @@ export function reminderService(url: string): ServiceFactory {
         if (!response.ok) throw new Error(`${url} answers ${response.status}`);
         await worker.client.propose(encode({ sent: next?.id }), { evenIfFull: true });
       },
+      // It slows writers down, but a burst may pass before the next report.
       admit: () => (state.count < MAX_PENDING ? null : 'too many reminders are pending'),
       status: () => ({ figures: { pending: state.count } }),
       metrics: () => [gauge('reminders_pending', 'Reminders that are not sent yet.', state.count)],

@@ -7,10 +7,11 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { before, describe, type TestContext, test } from 'node:test';
+import type { WorkerNode } from '../../src/index.ts';
 import { Client, writeClusterFile } from '../../src/index.ts';
 import { swapMachine } from '../../src/ops/operator/control/swap.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
-import { figuresOf, type ServiceFactory } from '../../src/service.ts';
+import { figuresOf, type PackStore, type ServiceFactory } from '../../src/service.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies } from '../cli/document-programs.ts';
 import { firstLine } from '../cli/program.ts';
@@ -41,7 +42,7 @@ test('code that requires a service which the worker lacks neither starts nor pas
 test('a cache that has missed a change answers nothing stale, and `check` tells of it', async (context) => {
   const rig = await startRig(context);
   const report =
-    "report() { if (owed === 3) throw new Error('no report'); return { cache: owed === 4 ? now : owed }; }";
+    "report() { const fault = this.seen === owed ? 0 : (this.seen = owed); if (fault === 3) throw new Error('no report'); return { cache: fault === 4 ? now : owed }; }";
   const module = release(1, `${SAVING.sound}, requiredServices: ['cache'], ${report}`);
   const cache: ServiceFactory = ({ barrier, readApplied }) => {
     let cached: Uint8Array | undefined;
@@ -66,6 +67,66 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
   const { findings } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
   assert.equal(findings.find(({ code }) => code === 'failed-service')?.what, 'the service cache fails');
   assert.equal(worker.metrics.restarts, 0);
+});
+
+test('a service knows the state that was restored from a snapshot, and may propose while it flushes', async (context) => {
+  const rig = await startRig(context);
+  const module = release(1, `${SAVING.sound}, requiredServices: ['echo'], report: () => ({ echo: owed })`);
+  const reports: unknown[] = [];
+  const echo: ServiceFactory = ({ client }) => ({
+    applied: (owed) => void reports.push(owed),
+    flush: async () => void (await buy(client)),
+  });
+  const leader = await rig.startWorker('a', { machine: { module }, services: { echo: () => ({}) } });
+  await buy(leader);
+  await leader.takeSnapshot({ compact: true });
+  const follower = await rig.startWorker('b', { machine: { module }, services: { echo } });
+  await follower.read(NOTHING, LONG);
+  assert.deepEqual(reports.slice(0, 1), [1]);
+  await follower.stop();
+  assert.equal(await buy(leader), '3');
+});
+
+test('commands that a service holds back do not get into the log by a failover', async (context) => {
+  const rig = await startRig(context);
+  let refusals = 0;
+  const services = { full: () => ({ admit: () => `refusal ${++refusals}` }) };
+  const workers: WorkerNode[] = [];
+  for (const id of ['a', 'b']) workers.push(await rig.startWorker(id, { machine: { module: release(1) }, services }));
+  await Promise.all(workers.map((worker) => worker.ready(LONG)));
+  const leader = await until('a leader', () => workers.find((worker) => worker.status().role === 'leader'));
+  const follower = workers.find((worker) => worker !== leader)!;
+  const leaving = new AbortController();
+  const held = follower.propose(NOTHING, { ...LONG, signal: leaving.signal }).catch(() => {});
+  await until('the hold', () => refusals || undefined);
+  await leader.kill();
+  assert.equal(text((await follower.propose(NOTHING, { ...LONG, evenIfFull: true })).result), '1');
+  assert.equal(text(await follower.read(NOTHING, LONG)), '1');
+  leaving.abort();
+  await held;
+});
+
+test('packs are written and deleted only by the one service that says which are live', async (context) => {
+  const rig = await startRig(context);
+  const catalog = { index: 1, through: 1, live: [] };
+  for (const [owners, refusal] of [
+    [['mine'], null],
+    [[], /needs the hook/],
+    [['mine', 'other'], /both store/],
+    [['other'], /both store/],
+  ] as const) {
+    let store: PackStore | undefined;
+    const hooksOf = (name: string) =>
+      owners.some((owner) => owner === name) ? { livePacks: async () => catalog } : {};
+    const mine: ServiceFactory = ({ openPacks }) => {
+      store = openPacks();
+      return { ...hooksOf('mine'), stop: store.close };
+    };
+    const services = { mine, other: () => hooksOf('other') };
+    await (await rig.startWorker('w', { machine: { module: release(1) }, services })).ready(LONG);
+    for (const change of [() => store!.write(2, [Uint8Array.of(1)]), () => store!.retain(catalog)])
+      await (refusal === null ? change() : assert.rejects(change, { code: 'BAD_OPTION', message: refusal }));
+  }
 });
 
 /** A scribe, and a user's folder with its cluster file and what `npm pack` makes. Dependencies and binary are the checkout's. */

@@ -4,6 +4,7 @@
  */
 import {
   checkArgument,
+  matching,
   NUMBER,
   nested,
   OBJECT,
@@ -84,7 +85,7 @@ export interface MetricSample {
 
 /** A metric for Prometheus. `gauge` and `counter` make one. */
 export interface ServiceMetric {
-  /** Letters, digits and `_`, as are the names of labels. A metric with another name is left out. */
+  /** Letters, digits and `_`, as are the names of labels. A metric whose name another one has is left out. */
   readonly name: string;
   readonly type: 'gauge' | 'counter';
   /** What it measures, in a sentence. */
@@ -180,13 +181,21 @@ const STATUS_FIELDS: Rules<ServiceStatus> = {
   tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
   tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
 };
-const LABELS = rule('strings by their names', (value) => Object.values(value as object).every(STRING.accepts));
+const METRIC_NAME = required(matching('a name of letters, digits and _', /^[a-z_]\w*$/i));
+const LABELS = rule('strings by names of letters, digits and _', (labels) =>
+  Object.entries(labels as object).every(([name, value]) => METRIC_NAME.accepts(name) && STRING.accepts(value)),
+);
 const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
 
 /** What the hooks of a service may return. An unknown field of a status is refused: it is likely a misplaced figure. */
 export const OWN_STATUS = nested(optionsCheck(STATUS_FIELDS));
 export const METRICS = listOf(
-  shaped<ServiceMetric>({ name: STRING, type: required(oneOf('gauge', 'counter')), help: STRING, samples: SAMPLES }),
+  shaped<ServiceMetric>({
+    name: METRIC_NAME,
+    type: required(oneOf('gauge', 'counter')),
+    help: STRING,
+    samples: SAMPLES,
+  }),
 );
 
 /** The services in the status of a peer, with their names. A peer may send anything, so malformed ones are left out. */

@@ -52,8 +52,8 @@ export interface StateMachine {
   readonly requiredServices?: readonly string[];
   /**
    * Only with `requiredServices`: returns what they should know, by their names, such as the next deadline or the keys that have
-   * changed since the last call. Called after each run of entries, and runs differ between workers, so no result may depend on
-   * it. It is copied to the main thread by structured cloning: keep it small.
+   * changed since the last call. Called after each run of entries, and before a service starts. That differs between workers, so
+   * no result may depend on it. It is copied to the main thread by structured cloning: keep it small.
    */
   report?(): Readonly<Record<string, unknown>>;
   /** Called instead of `apply` for a command that an operator has had skipped with `scriptorium skip`. It must not throw. */

@@ -338,6 +338,12 @@ export class MachineHost {
     this.observer?.changed();
   }
 
+  /** Has `observer` told a report, although no entry is applied. If the thread dies first, its crash tells of that. */
+  requestReport(): void {
+    if (this.#pending.some(({ task }) => task.kind === 'report')) return;
+    this.#run({ kind: 'report', run: this.#nextRun++ }).catch(() => {});
+  }
+
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
   async checkpoint(): Promise<Checkpoint> {
     const checkpoint = (await this.#run({ kind: 'checkpoint', run: this.#nextRun++ })) as Checkpoint;
@@ -420,6 +426,8 @@ export class MachineHost {
     if (position < 0) return; // the host was closed
     const { task, resolve } = (position === 0 ? this.#pending.shift() : this.#pending.splice(position, 1)[0]) as Run;
     this.#progress();
+    // Not by way of a promise: the reply after this one may have a newer report.
+    if (task.kind === 'report' && 'outcome' in reply) this.observer?.applied(reply.outcome as Reports);
     if (!Array.isArray(reply)) resolve(reply.outcome);
     else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));
   }

@@ -84,11 +84,11 @@ export class Runner {
       if (batch === checkpointAfter) checkpoint = this.checkpoint();
     }
     this.#crashLocation.end();
-    const reports = this.#reports();
+    const reports = this.reports();
     return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), reports };
   }
 
-  #reports(): Reports {
+  reports(): Reports {
     if (this.#machine.requiredServices === undefined) return null;
     try {
       return this.#machine.report?.() ?? null;

@@ -107,20 +107,13 @@ interface CollectTask {
   readonly run: number;
 }
 
-interface CheckpointTask {
-  readonly kind: 'checkpoint';
+/** Asks about the state as it is now. */
+interface InspectTask {
+  readonly kind: 'checkpoint' | 'report';
   readonly run: number;
 }
 
-export type Task =
-  | LoadTask
-  | ApplyTask
-  | ReadTask
-  | SnapshotTask
-  | RestoreTask
-  | SwapTask
-  | CollectTask
-  | CheckpointTask;
+export type Task = LoadTask | ApplyTask | ReadTask | SnapshotTask | RestoreTask | SwapTask | CollectTask | InspectTask;
 
 /** What `StateMachine.report` has returned; null without it, and the text of the error if it has failed. */
 export type Reports = Readonly<Record<string, unknown>> | string | null;

@@ -18,6 +18,7 @@ import type {
   LoadOutcome,
   LoadTask,
   Reply,
+  Reports,
   RestoreTask,
   SnapshotOutcome,
   SnapshotTask,
@@ -90,6 +91,14 @@ function postResults(port: MessagePort, results: FlatResults): void {
   }
 }
 
+function cloneable(reports: Reports): Reports {
+  try {
+    return structuredClone(reports);
+  } catch (error) {
+    return textOf(error);
+  }
+}
+
 function fail(port: MessagePort, error: unknown): void {
   try {
     post(port, { error });
@@ -119,6 +128,8 @@ function handle(task: Task): Reply {
     }
     case 'checkpoint':
       return { run, outcome: machine.checkpoint() };
+    case 'report':
+      return { run, outcome: cloneable(machine.reports()) };
     case 'restore':
       return { run, outcome: restore(machine, task) };
     case 'collect':

@@ -35,7 +35,10 @@ export interface EngineContext {
   passed(index: Index): void;
 }
 
-/** One server of an engine. A rejection of `restore` or `apply` counts as its death. */
+/**
+ * One server of an engine. A rejection of `restore` or `apply` counts as its death, and is blamed on what it was given, unless
+ * the server has called `died` or `blame`.
+ */
 export interface EngineServer {
   /** Any text. Its hash is the `code` in the worker's status, by which workers notice that their servers differ. */
   readonly version: string;

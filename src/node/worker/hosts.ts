@@ -1,8 +1,9 @@
 /** The two kinds of `StateHost`. The rest of a worker need not know which one it has. */
 
 import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
@@ -33,6 +34,8 @@ import type { RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;
+const SERVER_METHODS = ['restore', 'begin', 'apply', 'changed', 'copy', 'stop'] as const;
+const STRING = rule('a string', (value) => typeof value === 'string');
 const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 /** Resolves with a host whose state is empty. `fetch` gets code from the scribes. */
@@ -115,6 +118,8 @@ class EngineHost implements StateHost {
   readonly #crash: AbortSignal;
   readonly #running: RunningCode;
   #base: SnapshotBase | null = null;
+  /** True once the server's end is accounted for, so that a rejection of its calls tells nothing new. */
+  #hasEnded = false;
   #services: MachineHost['observer'] = null;
 
   private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
@@ -128,12 +133,17 @@ class EngineHost implements StateHost {
 
   static async open(engine: Engine, crashes: CrashHistory): Promise<EngineHost> {
     const crash = new AbortController();
+    let host: EngineHost | undefined;
     const server = await engine.start({
       died: (cause) => crash.abort(cause),
-      blame: (index) => crashes.ofLog(index),
+      blame: (index) => (host === undefined ? crashes.ofLog(index) : host.#blame(index)),
       passed: (index) => crashes.applied(index),
     });
-    return new EngineHost(engine.name, server, crashes, crash.signal);
+    checkArgument('the version of the server that machine.start returns', server?.version, STRING);
+    for (const name of SERVER_METHODS)
+      checkArgument(`${name} of the server that machine.start returns`, server[name], FUNCTION);
+    host = new EngineHost(engine.name, server, crashes, crash.signal);
+    return host;
   }
 
   get isNamed(): boolean {
@@ -180,6 +190,8 @@ class EngineHost implements StateHost {
     this.#server.changed();
   }
 
+  requestReport(): void {}
+
   /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
   async swap(command: Swap, index: Index): Promise<void> {
     if (this.#running.obeys(command, index)) throw this.#foreign(index);
@@ -187,7 +199,13 @@ class EngineHost implements StateHost {
 
   async apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
     const given = batches.map((batch) => this.#decode(batch));
-    await this.#server.apply(given);
+    try {
+      await this.#server.apply(given);
+    } catch (error) {
+      // The worker stops before the last batch and applies the others again, so it finds the one that is at fault.
+      if (!this.#crash.aborted) this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
+      throw error;
+    }
     this.#crashes.applied((given.at(-1) as EngineBatch).base.id.index);
     this.#services?.applied(null);
     return batches.map(({ wantsResults }) => (wantsResults ? NO_RESULT : null));
@@ -197,14 +215,26 @@ class EngineHost implements StateHost {
     return queries.map(() => this.commandRefusal);
   }
 
-  restore(_index: Index, blocks: AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#server.restore(blocks);
+  async restore(_index: Index, blocks: AsyncIterable<Uint8Array>): Promise<void> {
+    try {
+      await this.#server.restore(blocks);
+    } catch (error) {
+      // The errors of `blocks` are no fault of the server.
+      if (!this.#crash.aborted && !isScriptoriumError(error)) this.#blame(null);
+      throw error;
+    }
   }
 
   readonly copy = (): Promise<StateCopy> => this.#server.copy();
 
   stop(): Promise<void> {
+    this.#hasEnded = true;
     return this.#server.stop();
+  }
+
+  #blame(index: Index | null): void {
+    if (!this.#hasEnded) this.#crashes.ofLog(index);
+    this.#hasEnded = true;
   }
 
   #decode(batch: MachineBatch): EngineBatch {

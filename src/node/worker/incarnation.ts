@@ -149,7 +149,6 @@ export class WorkerIncarnation {
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
-    await this.#jobs?.services.flush();
     await this.#driver?.transferLeadership();
   }
 

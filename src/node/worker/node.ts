@@ -123,6 +123,8 @@ export abstract class BareWorker implements LogService {
   #restart: Promise<void> | null = null;
   #cancelRestart: () => void = () => {};
   #stopping: Promise<void> | null = null;
+  /** Calls are served until the services have flushed, since they make some too. */
+  #isClosed = false;
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
 
@@ -165,11 +167,11 @@ export abstract class BareWorker implements LogService {
   ): Promise<Worker> {
     checkServerRuntime();
     const given = options.machine;
-    const brought = { ...(isEngine(given) && given.services), ...builtIn };
-    const taken = Object.keys(options.services ?? {}).find((name) => name in brought);
+    const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
+    const taken = tables.flatMap(Object.keys).find((name, at, all) => all.indexOf(name) !== at);
     if (taken !== undefined)
       throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken; choose another`);
-    const serviceTable = { ...options.services, ...brought };
+    const serviceTable = Object.assign({}, ...tables);
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
@@ -303,7 +305,8 @@ export abstract class BareWorker implements LogService {
   }
 
   /**
-   * Transfers leadership and stops. Later calls are refused with CLOSED. The port is free when this resolves.
+   * Lets the services flush, and refuses calls with CLOSED from then on. Transfers leadership and stops. The port is free when
+   * this resolves.
    * @example await worker.stop();
    * @throws Never.
    */
@@ -327,6 +330,9 @@ export abstract class BareWorker implements LogService {
     this.#cancelRestart();
     this.#readiness.stop();
     this.metrics.history.stop();
+    const flushing = isPlanned ? this.#current?.jobs?.services.flush() : null;
+    if (flushing) await flushing;
+    this.#isClosed = true;
     await this.#restart;
     if (isPlanned) await this.#current?.transferLeadership();
     await this.#current?.stop();
@@ -341,7 +347,7 @@ export abstract class BareWorker implements LogService {
   }
 
   #checkRunning(): void {
-    if (this.#stopping !== null) throw new ScriptoriumError('CLOSED', 'the worker was stopped');
+    if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the worker was stopped');
   }
 
   #tryPropose(proposal: OwnProposal): void {

@@ -35,7 +35,10 @@ export interface RunningWorker {
 export interface StateHost
   extends Omit<ApplyTarget, 'swap'>,
     Readonly<Pick<MachineHost, 'machineName' | 'isNamed' | 'code' | 'loggedCode' | 'requiredServices'>>,
-    Pick<MachineHost, 'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'swap' | 'restore' | 'stop'> {
+    Pick<
+      MachineHost,
+      'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'swap' | 'restore' | 'stop'
+    > {
   /** The first order in a log, which says what the log is for. */
   readonly naming: Swap;
   /** Why the state could not serve a client now; null if it could. */

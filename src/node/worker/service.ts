@@ -33,12 +33,13 @@ export interface Service {
   read?(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null;
   /**
    * Backpressure on the leader: returns null if commands of so many bytes may enter the log now, or else why not. They then wait, with all
-   * that follow, until `worker.resumeWrites` or their deadline (OVERLOADED, not executed). Commands with `evenIfFull` pass unasked.
+   * that follow, until `worker.resumeWrites` or their deadline (DEADLINE_BEFORE_SEND, with the reason). Commands with
+   * `evenIfFull` pass unasked. Many commands may pass before the next report, so a hard limit belongs into the state machine.
    */
   admit?(bytes: number): string | null;
   /**
    * Called when entries were applied, before their callers are answered. `report` is what `StateMachine.report` has given under
-   * the name of this service, if anything. A new service first gets the latest report again.
+   * the name of this service, if anything. A required service is made only once there is a report, and gets that first.
    */
   applied?(report: unknown): void;
   /** Called at the start, and when this worker may have begun or ceased to lead, or has another configuration. */
@@ -134,7 +135,10 @@ export interface WorkerContext {
   transferLeadership(to: string): Promise<boolean>;
   /** What the scribes store, for a service that copies it. Its links stay open until `signal` is aborted. */
   openHistory(signal: AbortSignal): StoredHistory;
-  /** Large immutable files on the scribes. The service closes the store. A cluster has one, and the named logs use it. */
+  /**
+   * Large immutable files on the scribes. The service closes the store. It writes and deletes only for the one service that has
+   * `livePacks`, and else rejects with BAD_OPTION. Named logs, and so typed machines, have that hook.
+   */
   openPacks(): PackStore;
   /**
    * The answer of `Service.livePacks`; null if no service stores packs. To find that out, it waits only for the entry

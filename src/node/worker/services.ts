@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { openPackStore } from '../../net/rpc/packs.ts';
+import { openPackStore, type PackStore } from '../../net/rpc/packs.ts';
 import { listSnapshots } from '../../net/rpc/snapshots.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
@@ -44,12 +44,14 @@ export class Services {
       clock: systemClock,
       alarmClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
       log: options.log,
-      contextOf: (signal) => this.#contextOf(signal),
+      contextOf: (signal, name) => this.#contextOf(signal, name),
+      requestReport: () => worker.host.requestReport(),
     };
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
-      admit: (bytes) => this.#admit(bytes),
+      // A worker that does not lead holds nothing back, so that clients hear at once where the leader is.
+      admit: (bytes) => (driver.core.role === 'leader' ? this.#whyNotAdmitted(bytes) : null),
       propose: (proposal) => driver.propose(proposal),
     });
   }
@@ -88,6 +90,9 @@ export class Services {
     const refusal = (isSynthetic ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyFull(isSynthetic));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
     else if (evenIfFull || isSynthetic) driver.propose(proposal);
+    // A command that waited for the end of an election would enter the log unasked if this worker wins.
+    else if (driver.core.awaitsLeader && this.#whyNotAdmitted(proposal.bytes) !== null)
+      options.metrics.proposals.fail(proposal, driver.notLeader());
     else this.#admission.propose(proposal);
   }
 
@@ -104,7 +109,7 @@ export class Services {
 
   statuses(): readonly (readonly [name: string, status: ServiceStatus])[] {
     return this.#running.flatMap((service) => {
-      const status = service.status();
+      const status = service.status(this.#admission.isHolding);
       return status === undefined ? [] : [[service.name, status] as const];
     });
   }
@@ -113,8 +118,10 @@ export class Services {
     return this.#running.flatMap((service) => service.metrics());
   }
 
-  async flush(): Promise<void> {
-    await Promise.all(this.#running.map((service) => service.flush()));
+  /** Null if none has anything to flush. */
+  flush(): Promise<unknown> | null {
+    const flushing = this.#running.flatMap((service) => service.flush() ?? []);
+    return flushing.length === 0 ? null : Promise.all(flushing);
   }
 
   async stop(): Promise<void> {
@@ -139,9 +146,7 @@ export class Services {
       restart(new ScriptoriumError('STATE_MACHINE_FAILED', reason), index);
   }
 
-  /** A worker that does not lead holds nothing back, so that clients hear at once where the leader is. */
-  #admit(bytes: number): string | null {
-    if (this.#running.length === 0 || this.#worker.driver.core.role !== 'leader') return null;
+  #whyNotAdmitted(bytes: number): string | null {
     for (const service of this.#running) {
       const why = service.admit(bytes);
       if (why !== null) return why;
@@ -157,7 +162,9 @@ export class Services {
   /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
   #coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
-    this.#lastWith('coldTier')?.tell('coldTier', (hooks) => (tier = hooks.coldTier?.()));
+    this.#running
+      .findLast((service) => service.mayHave('coldTier'))
+      ?.tell('coldTier', (hooks) => (tier = hooks.coldTier?.()));
     if (tier !== undefined) return tier;
     const { archive, coldThrough = 0 } = this.#worker.driver.core.configuration.configuration;
     if (archive === undefined) return null;
@@ -169,14 +176,46 @@ export class Services {
   async #livePacks(index: Index, codeSince: Index): Promise<PackCatalog | null> {
     const { driver } = this.#worker;
     if (driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
-    const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
-    if (down !== undefined) throw down.unavailable;
-    return (await this.#lastWith('livePacks')?.livePacks(index)) ?? null;
+    const [owner] = this.#packOwners;
+    if (owner === undefined) return null;
+    this.#checkOwnsPacks(owner.name);
+    if (owner.hooks === null) throw owner.unavailable;
+    return (await owner.livePacks(index)) ?? null;
   }
 
-  /** The built-in services come last, so a user's cannot hide their packs. */
-  #lastWith(hook: 'coldTier' | 'livePacks'): SupervisedService | undefined {
-    return this.#running.findLast(({ hooks }) => hooks?.[hook] !== undefined);
+  get #packOwners(): readonly SupervisedService[] {
+    return this.#running.filter((service) => service.mayHave('livePacks'));
+  }
+
+  /** Ids of packs are not kept apart by service, so two would overwrite and delete each other's. Then neither may. */
+  #checkOwnsPacks(name: string): void {
+    const owners = this.#packOwners;
+    const other = owners.find((owner) => owner.name !== name);
+    if (other?.hooks === null) throw other.unavailable;
+    if (other !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', `the services ${name} and ${other.name} both store packs; remove one`);
+    if (owners.length === 0)
+      throw new ScriptoriumError('BAD_OPTION', `to store packs, ${name} needs the hook livePacks`);
+  }
+
+  #openPacks(name: string): PackStore {
+    const { options, driver, members } = this.#worker;
+    const store = openPackStore(options.access, () => ({
+      ...storageOf(driver.core.configuration.configuration),
+      scribes: members.voterAddresses,
+    }));
+    return {
+      write: async (id, bytes) => {
+        this.#checkOwnsPacks(name);
+        await store.write(id, bytes);
+      },
+      retain: async (catalog) => {
+        this.#checkOwnsPacks(name);
+        await store.retain(catalog);
+      },
+      read: (id, offset, length) => store.read(id, offset, length),
+      close: () => store.close(),
+    };
   }
 
   #readApplied(query: Uint8Array, index: Index): Promise<Uint8Array> {
@@ -187,8 +226,8 @@ export class Services {
     });
   }
 
-  #contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'> {
-    const { options, driver, members, host, incarnation, peers, followers, changeMembers } = this.#worker;
+  #contextOf(signal: AbortSignal, name: string): Omit<WorkerContext, 'wakeAt'> {
+    const { options, driver, host, incarnation, peers, followers, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
     const read: WorkerContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
@@ -236,8 +275,7 @@ export class Services {
       restoreFrom: (index, reason) => this.#restoreFrom(index, reason, signal),
       transferLeadership: (to) => driver.transferLeadership(to),
       openHistory: (until) => new HistoryOnScribes(this.#worker, until),
-      openPacks: () =>
-        openPackStore(options.access, () => ({ ...storageOf(configuration()), scribes: members.voterAddresses })),
+      openPacks: () => this.#openPacks(name),
       livePacks: (index, codeSince = index) => this.#livePacks(index, codeSince),
       coldTier: () => this.#coldTier(),
     };

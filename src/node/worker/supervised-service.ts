@@ -10,7 +10,7 @@ import type { Logger } from '../../base/log.ts';
 import { checkArgument, type Rule } from '../../base/options.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Index } from '../../core/types.ts';
-import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import type { ServiceFinding, ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
@@ -22,6 +22,8 @@ const RETRY_MILLIS = 250;
 const MAX_SLEEP_MILLIS = 10_000;
 /** `wake` and `livePacks` count as hanging after so long, and `read` so long after its caller's deadline. */
 const HANG_MILLIS = 30_000;
+/** A service that has admitted no command for so long shows in `check`. */
+const HELD_MILLIS = 10_000;
 const STOP_MILLIS = 5000;
 const FAULT_SHOWN_MILLIS = 60_000;
 const MAX_STATUS_BYTES = 64 * 1024;
@@ -36,12 +38,21 @@ export const FAILED_SERVICE = {
   remedy: 'correct the service, and restart the workers with it',
 } as const;
 
+export const HELD_WRITES = {
+  code: 'held-writes',
+  severity: 'warning',
+  costs: 'commands wait, and fail at their deadline',
+  remedy: 'mend what the reason names; commands with `evenIfFull` still pass',
+} as const;
+
 export interface Supervision {
   readonly clock: Clock;
   /** For `wakeAt`. Its timers may fire early. */
   readonly alarmClock: Clock;
   readonly log: Logger;
-  contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'>;
+  contextOf(signal: AbortSignal, name: string): Omit<WorkerContext, 'wakeAt'>;
+  /** Has `applied` or `missedReport` called soon. */
+  requestReport(): void;
 }
 
 interface Instance {
@@ -73,9 +84,12 @@ export class SupervisedService {
   readonly #readTimer: WakeTimer;
   /** Null while it is being loaded, and in the pause after a failure. */
   #instance: Instance | null = null;
-  /** Whether it has the hook `read`; null until it was made once. */
-  #takesQueries: boolean | null = null;
-  #report: unknown;
+  /** Those of the last instance that was made. */
+  #lastHooks: Service | null = null;
+  /** Null while no report tells of the present state. */
+  #report: { readonly value: unknown } | null = null;
+  #awaitsReport = false;
+  #refusal: { readonly why: string; readonly since: number } | null = null;
   #fault: { readonly text: string; readonly at: number } | null = null;
   #cancelRestart: (() => void) | null = null;
   #isStopped = false;
@@ -98,8 +112,19 @@ export class SupervisedService {
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
+  /** Whether it has this hook when it is up. Of one that was never made nobody knows: then, whether the state needs it. */
+  mayHave(hook: keyof Service): boolean {
+    return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
+  }
+
   start(): void {
     if (this.#isStopped || this.#instance !== null) return;
+    // Without a report it would answer as if the state were empty.
+    this.#awaitsReport = this.isRequired && this.#report === null;
+    if (this.#awaitsReport) {
+      this.#parts.requestReport();
+      return;
+    }
     const source = this.#source;
     const factory = typeof source === 'function' ? source : loaded.get(source);
     if (factory !== undefined) this.#make(factory);
@@ -111,13 +136,15 @@ export class SupervisedService {
   }
 
   applied(report: unknown): void {
-    this.#report = report;
-    this.tell('applied', (hooks) => hooks.applied?.(report));
+    this.#report = { value: report };
+    if (this.#awaitsReport) this.start();
+    else this.tell('applied', (hooks) => hooks.applied?.(report));
   }
 
   /** The last report is outdated now, so the next instance must not get it. */
   missedReport(why: string): void {
-    this.#report = undefined;
+    this.#report = null;
+    this.#awaitsReport = false;
     this.#restart("the state machine's report", why);
   }
 
@@ -141,8 +168,9 @@ export class SupervisedService {
   admit(bytes: number): string | null {
     try {
       const why = atOnce(this.hooks?.admit?.(bytes)) ?? null;
-      if (why === null || typeof why === 'string') return why;
-      throw new TypeError('it must return a string or null');
+      if (why !== null && typeof why !== 'string') throw new TypeError('it must return a string or null');
+      this.#refusal = why === null ? null : { why, since: this.#refusal?.since ?? this.#parts.clock.now() };
+      return why;
     } catch (error) {
       this.#restart('admit', error);
       return null;
@@ -152,7 +180,7 @@ export class SupervisedService {
   /** Null if the query is not for this service. While it is down nobody can tell, and the state machine might answer wrongly. */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
-    if (hooks === null) return (this.#takesQueries ?? this.isRequired) ? Promise.reject(this.unavailable) : null;
+    if (hooks === null) return this.mayHave('read') ? Promise.reject(this.unavailable) : null;
     try {
       const answer = hooks.read?.(query, caller) ?? null;
       return answer === null ? null : this.#watched(Promise.resolve(answer), caller);
@@ -168,21 +196,25 @@ export class SupervisedService {
     });
   }
 
-  status(): ServiceStatus | undefined {
+  /** `isHolding`: whether commands wait now. */
+  status(isHolding = false): ServiceStatus | undefined {
     const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
     if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
-    const detail = this.#recentFault;
-    if (detail === null) return own;
-    const finding = { ...FAILED_SERVICE, what: `the service ${this.name} fails`, detail };
-    return { ...own, findings: [...(own?.findings ?? []), finding] };
+    const [fault, refusal] = [this.#recentFault, this.#refusal];
+    const found: ServiceFinding[] = [];
+    if (fault !== null) found.push({ ...FAILED_SERVICE, what: `the service ${this.name} fails`, detail: fault });
+    if (isHolding && refusal !== null && this.#parts.clock.now() - refusal.since >= HELD_MILLIS)
+      found.push({ ...HELD_WRITES, what: `the service ${this.name} admits no commands`, detail: shown(refusal.why) });
+    return found.length === 0 ? own : { ...own, findings: [...(own?.findings ?? []), ...found] };
   }
 
   metrics(): readonly ServiceMetric[] {
     return this.#dataOf<ServiceMetric[]>('metrics', METRICS) ?? [];
   }
 
-  flush(): Promise<void> {
-    return this.#windDown('flush', this.hooks);
+  /** Null if it has nothing to flush. */
+  flush(): Promise<void> | null {
+    return this.hooks?.flush === undefined ? null : this.#windDown('flush', this.hooks);
   }
 
   stop(): Promise<void> {
@@ -194,7 +226,7 @@ export class SupervisedService {
 
   /** Only the first of a series of faults is logged. */
   #noteFault(hook: string, error: unknown): string {
-    const text = `${hook}: ${messageOf(error)}`.replaceAll(/\p{Cc}/gu, ' ').slice(0, MAX_FAULT_CHARACTERS);
+    const text = shown(`${hook}: ${messageOf(error)}`);
     if (this.#recentFault === null) this.#parts.log.error({ service: this.name, error: text }, 'a service has failed');
     this.#fault = { text, at: this.#parts.clock.now() };
     return text;
@@ -207,16 +239,17 @@ export class SupervisedService {
 
   #make(factory: ServiceFactory): void {
     const ending = new AbortController();
-    const context = this.#parts.contextOf(ending.signal);
+    const context = this.#parts.contextOf(ending.signal, this.name);
     const alarm = new Alarm(this.#parts.alarmClock, context, () => this.#wake());
     const instance: Instance = { worker: { ...context, wakeAt: (at) => alarm.set(at) }, ending, alarm, hooks: {} };
     this.#instance = instance;
     this.tell('its factory', () => {
       const hooks = atOnce(factory(instance.worker));
-      this.#takesQueries = hooks.read !== undefined;
+      if (typeof hooks !== 'object' || hooks === null) throw new TypeError('it must return an object of hooks');
+      this.#lastHooks = hooks;
       instance.hooks = hooks;
     });
-    if (this.#report !== undefined) this.applied(this.#report);
+    if (this.#report?.value !== undefined) this.applied(this.#report.value);
     this.changed();
   }
 
@@ -380,6 +413,8 @@ function atOnce<Result>(result: Result): Result {
   result.catch(() => {});
   throw new TypeError('it must return at once, not a promise');
 }
+
+const shown = (text: string): string => text.slice(0, MAX_FAULT_CHARACTERS).replaceAll(/\p{Cc}/gu, ' ');
 
 const isOwnFault = (error: unknown): boolean => !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
 

@@ -40,17 +40,13 @@ function sampleLines(name: string, { labels = {}, value }: Sample): readonly str
   ];
 }
 
-const isName = (name: string): boolean => /^[a-zA-Z_]\w*$/.test(name);
-
-/** Prometheus drops a whole scrape for one bad or repeated name, and the metrics of services come from users' code. */
-const isValid = ({ name, samples }: Metric, at: number, all: readonly Metric[]): boolean =>
-  isName(name) &&
-  all.findIndex((other) => other.name === name) === at &&
-  samples.every(({ labels = {} }) => Object.keys(labels).every(isName));
+/** Prometheus drops a whole scrape for one repeated name, and the metrics of services come from users' code. */
+const isFirst = ({ name }: Metric, at: number, all: readonly Metric[]): boolean =>
+  all.findIndex((other) => other.name === name) === at;
 
 export const expositionOf = (metrics: readonly Metric[]): string =>
   metrics
-    .filter(isValid)
+    .filter(isFirst)
     .flatMap(({ name, type, help, samples }) => [
       `# HELP ${name} ${escaped(help)}`,
       `# TYPE ${name} ${type}`,

@@ -162,7 +162,9 @@ function leader() {
   };
   const job = new SupervisedService('timers', timersService, {
     clock,
+    alarmClock: clock,
     log: silentLogger,
+    requestReport() {},
     contextOf: () => worker as WorkerContext,
   });
   job.start();

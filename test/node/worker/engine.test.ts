@@ -1,83 +1,12 @@
-/** An engine that is written against the public interface alone: it throws dice, which no state machine may. */
+/** Engines of a user's own, on the public interface alone. */
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
-import {
-  type Engine,
-  type EngineBatch,
-  type EngineContext,
-  type EngineLog,
-  type EngineServer,
-  MAX_ENTRY_BYTES,
-  type SnapshotBase,
-  type StateCopy,
-} from '../../../src/service.ts';
+import { Dice } from '../../../examples/dice-engine.ts';
+import { type EngineContext, type EngineServer, MAX_ENTRY_BYTES } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
 const TIMEOUT = { deadlineMillis: 600_000 };
-
-/** A throw counts only when it comes back from the log, so this state never has what is not committed. */
-class DiceServer implements EngineServer {
-  readonly version = '1';
-  readonly whyNotReady = null;
-  readonly throws: number[] = [];
-  log: EngineLog | null = null;
-  #base: SnapshotBase | null = null;
-
-  /** Undefined if it may not execute commands now. */
-  throwDie(): number | undefined {
-    const [term, pips] = [this.#base?.id.term ?? 0, randomInt(1, 7)];
-    return this.log?.append(term, Uint8Array.of(pips)) === true ? pips : undefined;
-  }
-
-  async restore(blocks: AsyncIterable<Uint8Array>): Promise<void> {
-    for await (const block of blocks) this.throws.push(...block);
-  }
-
-  begin(log: EngineLog): void {
-    this.log = log;
-    this.#base = log.start;
-  }
-
-  async apply(batches: readonly EngineBatch[]): Promise<void> {
-    for (const { entries, base } of batches) {
-      for (const entry of entries) this.throws.push(...entry);
-      this.#base = base;
-    }
-  }
-
-  async copy(): Promise<StateCopy> {
-    const block = Uint8Array.from(this.throws);
-    return {
-      base: this.#base!,
-      async *blocks() {
-        yield block;
-      },
-      close() {},
-    };
-  }
-
-  changed(): void {}
-
-  async stop(): Promise<void> {}
-}
-
-class Dice implements Engine {
-  readonly name = 'dice';
-  server = new DiceServer();
-  worker: EngineContext | null = null;
-
-  status(): object {
-    return { throws: this.server.throws };
-  }
-
-  async start(worker: EngineContext): Promise<EngineServer> {
-    this.worker = worker;
-    this.server = new DiceServer();
-    return this.server;
-  }
-}
 
 test('an engine is built again from its snapshot and the log, and its worker takes no calls', async (context) => {
   const dice = new Dice();
@@ -99,4 +28,27 @@ test('an engine is built again from its snapshot and the log, and its worker tak
   await assert.rejects(worker.propose(Uint8Array.of(6), TIMEOUT), refusal);
   await assert.rejects(worker.read(new Uint8Array(0), TIMEOUT), refusal);
   assert.throws(() => dice.server.log?.append(1, new Uint8Array(MAX_ENTRY_BYTES + 1)), { code: 'TOO_LARGE' });
+});
+
+class Broken extends Dice {
+  parts: Partial<EngineServer> = {};
+
+  override async start(worker: EngineContext): Promise<EngineServer> {
+    return Object.assign(await super.start(worker), this.parts);
+  }
+}
+
+test('a server that is malformed, or fails at every start, ends its worker and is not built for ever', async (context) => {
+  const rig = await startRig(context);
+  const machine = new Broken();
+  const sound = await rig.startWorker('sound', { machine });
+  await until('the lead', async () => machine.server.throwDie());
+  const bug = () => Promise.reject(new Error('my bug'));
+  machine.parts = { version: undefined as never };
+  await assert.rejects(rig.startWorker('w', { machine }), { code: 'BAD_OPTION', message: /version/ });
+  machine.parts = { apply: bug };
+  assert.match(`${await (await rig.startWorker('w', { machine })).failed}`, /my bug/);
+  await sound.takeSnapshot({ compact: true });
+  machine.parts = { restore: bug };
+  assert.match(`${await (await rig.startWorker('w', { machine })).failed}`, /my bug/);
 });

@@ -55,7 +55,7 @@ export async function startCluster(
 }
 
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-export const buy = async (worker: WorkerNode): Promise<string> =>
+export const buy = async (worker: Pick<WorkerNode, 'propose'>): Promise<string> =>
   text((await worker.propose(new Uint8Array(0), LONG)).result);
 
 /** Resolves when the worker has caught up with the log, and runs the code that it was started with. */

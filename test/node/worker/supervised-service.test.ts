@@ -5,7 +5,13 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
-import { ScriptoriumError, type ServiceFactory, silentLogger, type WorkerContext } from '../../../src/service.ts';
+import {
+  gauge,
+  ScriptoriumError,
+  type ServiceFactory,
+  silentLogger,
+  type WorkerContext,
+} from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const BYTE = Uint8Array.of(1);
@@ -18,11 +24,12 @@ function supervise(factory: (worker: WorkerContext) => unknown) {
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
   const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as WorkerContext;
-  const service = new SupervisedService('own', factory as ServiceFactory, {
+  const service: SupervisedService = new SupervisedService('own', factory as ServiceFactory, {
     clock,
     alarmClock: clock,
     log: silentLogger,
     contextOf,
+    requestReport: () => service.applied(undefined),
   });
   service.isRequired = true;
   service.start();
@@ -109,7 +116,14 @@ test('only a leader is woken: once if that succeeds, again if it fails, and neve
 });
 
 test('a status or metrics that would break their readers are left out', () => {
-  const shapes = [{ figures: { big: 1n } }, { findings: [null] }, { lines: ['x'.repeat(2 ** 20)] }, [{ name: 'm' }]];
+  const shapes = [
+    { figures: { big: 1n } },
+    { findings: [null] },
+    { lines: ['x'.repeat(2 ** 20)] },
+    [{ name: 'm' }],
+    [gauge('a-b', '', 1)],
+    [gauge('a', '', [{ labels: { 'x y': '' }, value: 1 }])],
+  ];
   for (const fails of [throws, rejects, ...shapes.map((shape) => () => shape)])
     for (const hook of ['status', 'metrics']) {
       const { service, fault } = supervise(() => ({ [hook]: fails }));
@@ -124,6 +138,21 @@ test('whoever asks for the live packs gets an error if the hook fails or hangs, 
     await Promise.all([assert.rejects(service.livePacks(1)), pass(30_000)]);
     assert.match(fault(), /^livePacks: /);
   }
+});
+
+test('a service shows once it has admitted nothing for a while, as long as commands wait', async () => {
+  let why: string | null = 'full';
+  const { service, pass } = supervise(() => ({ admit: () => why }));
+  const shown = (isHolding = true) => service.status(isHolding)?.findings?.map(({ code, detail }) => [code, detail]);
+  service.admit(1);
+  await pass(9999);
+  service.admit(1);
+  assert.equal(shown(), undefined);
+  await pass(1);
+  assert.deepEqual([shown(), shown(false)], [[['held-writes', 'full']], undefined]);
+  why = null;
+  service.admit(1);
+  assert.equal(shown(), undefined);
 });
 
 test('no service keeps its worker from stopping', async () => {
@@ -166,5 +195,10 @@ test('commands that are held go on in their order, or are refused as not execute
   allowed = 4;
   admission.resume();
   propose('e');
-  assert.deepEqual([events, clock.pending], [['d', 'e'], []]);
+  assert.deepEqual([events.splice(0), clock.pending], [['d', 'e'], []]);
+  for (let count = 0; count < 100; count++) propose('empty', 2e9, 0);
+  propose('large', 900, 2 ** 24 - 100_000);
+  assert.deepEqual(events, ['large not-executed'], 'each counts for more than its bytes');
+  clock.advance(60_000);
+  assert.equal(events.length, 101);
 });

@@ -11,7 +11,7 @@ import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
-import { FAILED_SERVICE } from '../../../src/node/worker/supervised-service.ts';
+import { FAILED_SERVICE, HELD_WRITES } from '../../../src/node/worker/supervised-service.ts';
 import { type ArchiveProgress, archiveStatus } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
 import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
@@ -156,7 +156,11 @@ const SOUND_SERVICES = {
   timers: timersStatus(TIMERS),
   archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
 };
-const OF_SERVICES = [FAILED_SERVICE, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
+const OF_SERVICES = [
+  FAILED_SERVICE,
+  HELD_WRITES,
+  ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!),
+];
 const ALL_FINDINGS = {
   ...FINDINGS,
   ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
@@ -383,6 +387,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'late-timers',
     'the cluster',
     /a timer is late by 12/,
+  ],
+  [
+    'held writes',
+    { w1: running({ findings: [{ ...HELD_WRITES, what: 'mail' }] }) },
+    'held-writes',
+    'worker w1',
+    /mail/,
   ],
   ['a service that fails', { w2: running({ findings: [FAILING] }) }, 'failed-service', 'worker w2', /mail/],
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],

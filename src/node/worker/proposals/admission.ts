@@ -8,6 +8,10 @@ import { EntryWriter } from '../../../wire/batch/entries.ts';
 import type { Outcomes, Proposal } from './proposals.ts';
 
 const MAX_HELD_BYTES = 16 * 1024 * 1024;
+/** What the copy, the timer and the closures of a held proposal take, as measured on Node.js 20. */
+const OVERHEAD_BYTES = 1500;
+/** A caller may ask for any time, and stays in memory for it even if its link has ended. */
+const MAX_HOLD_MILLIS = 60_000;
 /** `Proposal.timeoutMillis` is half of the caller's time. A refusal after this multiple of it still arrives in time. */
 const TIMEOUT_FACTOR = 1.6;
 
@@ -37,9 +41,14 @@ export class Admission {
     this.#parts = parts;
   }
 
+  get isHolding(): boolean {
+    return this.#held.size > 0;
+  }
+
   propose(proposal: Proposal): void {
     if (this.#held.size === 0 && this.#admits(proposal)) this.#parts.propose(proposal);
-    else if (this.#heldBytes + proposal.bytes > MAX_HELD_BYTES) this.#refuse(proposal);
+    else if (this.#heldBytes + this.#held.size * OVERHEAD_BYTES + proposal.bytes > MAX_HELD_BYTES)
+      this.#refuse(proposal);
     else this.#hold(proposal);
   }
 
@@ -68,7 +77,8 @@ export class Admission {
   }
 
   #hold(original: Proposal): void {
-    const cancelTimeout = this.#parts.clock.setTimer(TIMEOUT_FACTOR * original.timeoutMillis, () => {
+    const millis = Math.min(TIMEOUT_FACTOR * original.timeoutMillis, MAX_HOLD_MILLIS);
+    const cancelTimeout = this.#parts.clock.setTimer(millis, () => {
       this.resume(); // so that the refusal has the present reason
       if (!this.#held.has(held)) return;
       this.#remove(held);
