@@ -1,15 +1,22 @@
 /** An operator turns an archive on, moves it and turns it off, with real processes and folders. */
-
 import assert from 'node:assert/strict';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { KIND } from '../../src/apps/redis/replication/entries.ts';
 import { Client } from '../../src/node/client/client.ts';
+import { Archive } from '../../src/ops/archive/archive.ts';
 import { archiveFigures } from '../../src/ops/archive/service/status.ts';
+import { openStore } from '../../src/ops/archive/store/open.ts';
+import { committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
+import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
+import { operate, succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
@@ -72,4 +79,164 @@ test('a Redis engine is archived, by workers that started without an archive', N
     const { spans } = JSON.parse(await succeed('archive', 'verify', path, '--json'));
     assert.deepEqual([spans.length, spans[0].first.index, spans[0].last.index >= commitIndex], [1, 1, true]);
   });
+});
+
+// `init --from` brings back each kind of state machine as it was before a wrong command, from what real workers have
+// archived.
+
+const SMALL = { scribes: 1, workers: 1 };
+
+const commitIndexOf = async (cluster: Cluster): Promise<number> => (await cluster.workerStatus('w1'))!.commitIndex;
+
+/** Runs `live` on a cluster that archives, and ends it when the archive has all and is verified. Returns the archive's URL. */
+async function archiveOf(
+  options: ClusterOptions,
+  live: (cluster: Cluster, archive: Archive) => Promise<void>,
+): Promise<string> {
+  const url = temporaryDirectory();
+  await Cluster.with(
+    { ...options, workerFlags: [...(options.workerFlags ?? []), '--archive', url] },
+    async (cluster) => {
+      const archive = new Archive(openStore(url), cluster.clusterId);
+      await live(cluster, archive);
+      const end = await commitIndexOf(cluster);
+      await until('the archive', async () => (await archive.list()).segments.find(({ lastIndex }) => lastIndex >= end));
+      const verified = await operate(cluster, 'archive', 'verify');
+      assert.match(verified, /can be restored: from entry 1 /);
+    },
+  );
+  return url;
+}
+
+const restoring = (options: ClusterOptions, url: string, index: number): ClusterOptions => ({
+  ...options,
+  initFlags: ['--from', url, '--until', `${index}`],
+});
+
+async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<T>): Promise<T> {
+  const tls = join(cluster.directory, 'tls');
+  const client = await Client.connect({
+    clusterId: cluster.clusterId,
+    workers: [cluster.workers[0]!.address],
+    ...(existsSync(tls) && { tls }),
+  });
+  return await use(client).finally(() => client.close());
+}
+
+test('a state machine with TLS, across a change of its code, and with one scribe restored on another host', async () => {
+  const writeTill = (price: number) => (directory: string) => {
+    const path = join(directory, 'till.mjs');
+    writeFileSync(
+      path,
+      `export default () => { let owed = 0; const now = () => Buffer.from(String(owed));
+        return { apply() { owed += ${price}; return now(); }, read: now, snapshot: () => [now()],
+          restore([piece]) { owed = Number(Buffer.from(piece)); } }; };`,
+    );
+    return path;
+  };
+  const buy = (cluster: Cluster) => withClient(cluster, (client) => client.propose(Buffer.from('one')));
+  let index = 0;
+  const url = await archiveOf({ ...SMALL, tls: true, machine: writeTill(1) }, async (cluster) => {
+    await buy(cluster);
+    await operate(cluster, 'swap', '--machine', writeTill(10)(cluster.machineDirectory));
+    ({ index } = await buy(cluster));
+    await buy(cluster);
+  });
+  // Without snapshots, the first command needs the first code, which only the archive has.
+  const folder = join(url, readdirSync(url)[0]!);
+  rmSync(join(folder, 'snapshots'), { recursive: true, force: true });
+  const cluster = await Cluster.create(
+    restoring({ scribes: 3, workers: 1, tls: true, machine: writeTill(10) }, url, index),
+  );
+  await cluster.endAfter(async () => {
+    const { directory } = cluster.scribes[1]!;
+    const [tls, aside] = [join(directory, 'tls'), join(cluster.directory, 'aside')];
+    renameSync(tls, aside);
+    rmSync(directory, { recursive: true });
+    const again = await scriptorium(
+      'init',
+      '--cluster',
+      cluster.clusterFile,
+      '--only',
+      'b',
+      '--dir',
+      directory,
+      '--from',
+      url,
+    );
+    assert.match(again.stdout, new RegExp(`up to entry ${index} of .*not archived until`, 's'), again.stderr);
+    renameSync(aside, tls);
+    await cluster.startAll();
+    assert.equal(Buffer.from((await buy(cluster)).result).toString(), '21');
+    assert.deepEqual(readdirSync(url).length, 1);
+  });
+  rmSync(join(folder, 'log', readdirSync(join(folder, 'log')).sort()[0]!));
+  assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
+});
+
+test('named logs, whose records are in packs', async () => {
+  const options = { ...SMALL, machine: 'scriptorium/logs' };
+  const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
+  const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
+    withClient(cluster, (client) => use(new NamedLogs(client).log('orders')));
+  let index = 0;
+  const url = await archiveOf(options, (cluster, archive) =>
+    withLog(cluster, async (log) => {
+      const packs = async (): Promise<number> => (await archive.list()).packs.size;
+      for (const half of [records.slice(0, 150), records.slice(150)]) {
+        const before = await packs();
+        for (const record of half) await log.append(Buffer.from(record));
+        await until('a pack in the archive', async () => (await packs()) > before || undefined);
+        if (before > 0) continue;
+        await operate(cluster, 'snapshot', 'take');
+        await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
+      }
+      index = await commitIndexOf(cluster);
+      await log.delete();
+    }),
+  );
+  await Cluster.with(restoring(options, url, index), (cluster) =>
+    withLog(cluster, async (log) => {
+      const read: string[] = [];
+      for await (const { bytes } of log.read()) read.push(Buffer.from(bytes).toString());
+      assert.ok(read.length === records.length && read.every((record, at) => record === records[at]));
+    }),
+  );
+});
+
+test('the Redis engine, where a transaction that spans entries is there whole or not at all', NEEDS_REDIS, async () => {
+  const options = withEngine(SMALL);
+  const large = 'x'.repeat(1536 * 1024);
+  let index = 0;
+  const url = await archiveOf(options, async (cluster, archive) => {
+    const redis = await RedisClient.connect(cluster.workers[0]!.redis);
+    await redis.call('SET', 'first', '1');
+    await operate(cluster, 'snapshot', 'take');
+    await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
+    for (const words of [
+      ['SET', 'second', '2'],
+      ['MULTI'],
+      ['SET', 'small', '3'],
+      ['SET', 'large', large],
+      ['EXEC'],
+      ['FLUSHALL'],
+    ])
+      await redis.call(...(words as [string]));
+    redis.close();
+    for await (const entry of committedCommands({
+      clusterId: cluster.clusterId,
+      scribes: [cluster.scribes[0]!.address],
+    }))
+      if (entry.command[0] === KIND.unfinished) ({ index } = entry);
+  });
+  for (const [last, keys] of [
+    [index, 2],
+    [index + 1, 4],
+  ] as const)
+    await Cluster.with(restoring(options, url, last), async (cluster) => {
+      const redis = await RedisClient.connect(cluster.workers[0]!.redis);
+      assert.equal(await redis.call('SET', 'new', '4'), 'OK');
+      assert.equal(await redis.call('DBSIZE'), keys + 1);
+      redis.close();
+    });
 });

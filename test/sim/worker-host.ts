@@ -22,7 +22,6 @@ import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/s
 import { decodeResults } from '../../src/wire/results.ts';
 import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
-import { HaltChecks } from './halt-checks.ts';
 import { Host, type HostEvent } from './host.ts';
 import { configurationsSince, covering, describeId, SYNTHETIC } from './log-tree.ts';
 import { decodeNumber, demandAnswer, encodeNumber, SimulatedThread } from './machine-thread.ts';
@@ -31,6 +30,50 @@ import type { Snapshot } from './snapshots.ts';
 import { demand, Violation } from './violation.ts';
 import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
+
+// R31: a worker says that it is halted only at an entry of which, since it stands for leader, a scribe has said that it
+// cannot read it; and that its log lacks what is committed only where disks have lost it.
+
+class HaltChecks {
+  readonly #world: World;
+  readonly #name: string;
+  readonly #core: WorkerHost['core'];
+  /** The first entry that each read asks for, by peer and request. */
+  readonly #asked = new Map<string, number>();
+  readonly #unknown = new Set<number>();
+  #halted: number | null = null;
+
+  constructor(world: World, name: string, core: WorkerHost['core']) {
+    this.#world = world;
+    this.#name = name;
+    this.#core = core;
+  }
+
+  sending(to: PeerKey, message: Message): void {
+    if (message.kind === 'read') this.#asked.set(`${to} ${message.request}`, message.prev.index + 1);
+  }
+
+  received(from: PeerKey, message: Message): void {
+    if (message.kind !== 'readReply') return;
+    const index = this.#asked.get(`${from} ${message.request}`);
+    if (message.outcome === 'unknown' && index !== undefined) this.#unknown.add(index);
+  }
+
+  stepped(): void {
+    const { halted, missingEntry, role } = this.#core;
+    if (missingEntry !== null) {
+      demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name}, by ${missingEntry.knownBy}`);
+      return;
+    }
+    if (halted !== null && halted !== this.#halted) {
+      demand(this.#unknown.has(halted), 'halted-without-damage', () => `${this.#name} at ${halted}`);
+      this.#world.trace(() => `${this.#name} is halted at ${halted}`);
+      this.#world.reach('worker halted');
+    }
+    this.#halted = halted;
+    if (role !== 'candidate') this.#unknown.clear();
+  }
+}
 
 // The clock on the wall of a worker's machine, as wrong as one can be (P34): in every other seed it jumps now and then,
 // by up to ten years either way. It may be logged and must decide nothing. Has a stream of chance of its own.

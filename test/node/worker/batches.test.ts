@@ -1,11 +1,14 @@
-/** The limits of a leader's batches: what users may set, and that a change takes effect at once. */
+/** The batches of a leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
 import { proposalLimits } from '../../../src/node/worker/proposals/batch-limits.ts';
-import { type Proposal, Proposals } from '../../../src/node/worker/proposals/proposals.ts';
+import { BatchMemory } from '../../../src/node/worker/proposals/batch-memory.ts';
+import { Outcomes, type Proposal, Proposals } from '../../../src/node/worker/proposals/proposals.ts';
 import { ENTRY_HEADER_BYTES } from '../../../src/wire/batch/entries.ts';
 import { encodeResults } from '../../../src/wire/results.ts';
+
+// The limits of a leader's batches: what users may set, and that a change takes effect at once.
 
 test('limits of batches have defaults and bounds', () => {
   const { baseBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
@@ -130,4 +133,38 @@ test('a batch that has no space for another proposal like its last one is full',
     return proposals.waiting;
   });
   assert.deepEqual(states, ['some', 'full']);
+});
+
+// The memory of a batch is written again only when nobody can read it any more.
+
+const COMMAND = Buffer.alloc(10_000);
+const PROPOSAL: Proposal = {
+  count: 1,
+  bytes: 4 + COMMAND.length,
+  evenIfFull: false,
+  timeoutMillis: 0,
+  write: (writer) => writer.append(COMMAND),
+  settle() {},
+};
+
+/** Whether the second batch lies in the memory of the first. */
+function isReused({ isApplied = true, base = 1, isAllSent = true, linkEnds = false }): boolean {
+  const memory = new BatchMemory(() => isAllSent);
+  const proposals = new Proposals(proposalLimits({}), new Outcomes(), memory);
+  const seal = (index: number) => {
+    proposals.add(PROPOSAL, { now: () => 0 });
+    return proposals.seal(1, index, 0, 0).batch;
+  };
+  const first = seal(1);
+  if (linkEnds) memory.linkEnded();
+  proposals.committed(first, 0);
+  if (isApplied) proposals.applied(first, encodeResults([{ failed: false, bytes: Buffer.alloc(0) }]));
+  memory.reclaim(base);
+  return seal(2).bytes.buffer === first.bytes.buffer;
+}
+
+test('the memory of a batch is reused once it is applied, has left the log, and is in no queue', () => {
+  assert.equal(isReused({}), true);
+  for (const reader of [{ isApplied: false }, { base: 0 }, { isAllSent: false }, { linkEnds: true }])
+    assert.equal(isReused(reader), false, JSON.stringify(reader));
 });
