@@ -44,6 +44,6 @@ test('a regression ends with 5 if a condition names it, and a report of somethin
   assert.match(failed.stdout, /^holds for 64 at once: p99>\+10%$/m);
   await succeed('bench', 'compare', before, before, '--fail-if', 'p99>+10%');
   const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
-  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench-compare\.test\.js is not a report/);
+  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is not a report/);
   assert.equal(refused.code, 2);
 });
