@@ -297,12 +297,13 @@ export class StatusWatch {
     );
   }
 
-  /** Asks all scribes, and then the new members that they name. Resolves when all have ended, or soon after the first answer. */
+  /** Asks all scribes, then the new members that they name, and so on. Resolves when all have ended, or soon after the first answer. */
   async poll(): Promise<void> {
-    const known = this.addresses;
-    await this.#refresh(known, 1);
-    const added = this.addresses.filter((address) => !known.includes(address));
-    await this.#refresh(added, 0);
+    const asked = new Set<string>();
+    for (let next = this.addresses; next.length > 0; next = this.addresses.filter((address) => !asked.has(address))) {
+      await this.#refresh(next, asked.size === 0 ? 1 : 0);
+      for (const address of next) asked.add(address);
+    }
   }
 
   /** Notes the members that the entry `index` names, unless newer ones are known. */

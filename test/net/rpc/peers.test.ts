@@ -1,8 +1,10 @@
 /** Polls for the status of other servers. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Peers } from '../../../src/net/rpc/peers.ts';
+import { Peers, StatusWatch } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
+import type { ScribeStatus } from '../../../src/net/status/status.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 
 const termsOf = async (asked: ReturnType<Peers['workers']>): Promise<number[]> =>
@@ -90,4 +92,15 @@ test('a poll has another link than a call, whose outcome is unknown if the pool 
   await assert.rejects(call, { code: 'CONNECTION_LOST', outcome: 'unknown' });
   assert.equal(worker.greetings, 2);
   assert.throws(() => peers.at([worker.address]), { code: 'CLOSED' });
+});
+
+test('one poll follows scribes that have left, through several changes of members, to the present one', async () => {
+  const watch = new StatusWatch(['scribe:1'], async (address) => {
+    const index = Number(address.at(-1));
+    const configuration = { index, scribes: [{ address: `scribe:${Math.min(index + 1, 3)}` }] };
+    const status = { scribeId: `s${index}`, commitIndex: index, configuration } as unknown as ScribeStatus;
+    return { address, status, refusal: null };
+  });
+  await watch.poll();
+  assert.equal(watch.answers[0]?.address, 'scribe:3');
 });
