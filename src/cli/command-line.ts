@@ -1,7 +1,7 @@
 /** Runs a `scriptorium` command. An error without a code is a bug in scriptorium, so its stack trace is printed. */
 import { isScriptoriumError } from '../base/errors.ts';
+import { EXIT, exitCodeOf } from './command.ts';
 import { loadCommands } from './commands/index.ts';
-import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { allowHeapGrowth } from './heap-growth.ts';
 import { note, print, printWithoutWaiting } from './output.ts';
 import { parseCommandLine } from './program.ts';

@@ -1,4 +1,8 @@
-/** Defines the type of a `scriptorium` command: its name, its options, and the function that runs it. */
+/**
+ * Defines a `scriptorium` command: its name, its options, the function that runs it, and the exit codes that it returns.
+ */
+
+import type { ErrorCode } from '../base/errors.ts';
 import type { Options, Settings } from './options/options.ts';
 
 /** The first word of related commands: `scriptorium PARENT COMMAND`. */
@@ -34,3 +38,43 @@ export const tableOf = (command: Command): string => fullNameOf(command).replace
 
 /** Defines a command. The compiler checks that the parameter of `run` matches the command's options. */
 export const defineCommand = <O extends Options>(command: Command<O>): Command => command as unknown as Command;
+
+/** Exit codes of the process; documented in docs/reference/cli.md and in `scriptorium --help`. */
+export const EXIT = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  refusedData: 3,
+  environment: 4,
+  foundWrong: 5,
+  refusedCall: 6,
+} as const;
+
+const BY_CODE: Partial<Record<ErrorCode, number>> = {
+  BAD_OPTION: EXIT.usage,
+  INVALID_INPUT: EXIT.usage,
+  NOT_FORMATTED: EXIT.refusedData,
+  NOT_EMPTY: EXIT.refusedData,
+  WRONG_IDENTITY: EXIT.refusedData,
+  WRONG_CLUSTER: EXIT.refusedData,
+  LOCKED: EXIT.refusedData,
+  UNSUPPORTED_FORMAT: EXIT.refusedData,
+  CORRUPT: EXIT.refusedData,
+  UNCERTAIN_TAIL: EXIT.refusedData,
+  NOT_BUILT: EXIT.environment,
+  PORT_IN_USE: EXIT.environment,
+  ADDRESS_UNAVAILABLE: EXIT.environment,
+  NO_DIRECT_IO: EXIT.environment,
+  NO_SPACE: EXIT.environment,
+  RESOURCE_EXHAUSTED: EXIT.environment,
+  READ_ONLY: EXIT.environment,
+  IO_ERROR: EXIT.environment,
+  UNREACHABLE: EXIT.environment,
+  STORE_FAILED: EXIT.environment,
+  NO_LEADER: EXIT.environment,
+  NO_QUORUM: EXIT.environment,
+  HALTED: EXIT.environment,
+  MEMORY_FULL: EXIT.environment,
+};
+
+export const exitCodeOf = (code: ErrorCode): number => BY_CODE[code] ?? EXIT.failed;

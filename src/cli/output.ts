@@ -1,4 +1,7 @@
 /** Prints the output of commands. Results go to standard output; progress and warnings go to standard error. */
+
+import type { Writable } from 'node:stream';
+import { formatBytes } from '../base/format.ts';
 import { lineOutput } from '../base/line-output.ts';
 
 export { formatBytes, formatCount, formatFailures, formatMicros } from '../base/format.ts';
@@ -65,4 +68,77 @@ export function progressLine(): { update(text: string): void; end(): void } {
       if (terminal) process.stderr.write('\n');
     },
   };
+}
+
+/**
+ * Shows on standard error how far packs have been copied or checked. A line for each twentieth, so that a log file stays
+ * short. It can be used again when it has come to the end.
+ */
+export function packProgress(verb: string): (doneBytes: number, totalBytes: number) => void {
+  const line = progressLine();
+  let shown = 0;
+  return (doneBytes, totalBytes) => {
+    const step = Math.floor((20 * doneBytes) / totalBytes);
+    if (step > shown) line.update(`${verb} ${formatBytes(doneBytes)} of ${formatBytes(totalBytes)} of packs`);
+    shown = step % 20;
+    if (doneBytes === totalBytes) line.end();
+  };
+}
+
+/**
+ * Shows on standard error how far each step of a long work has come. A line for each twentieth of a step, so that a log
+ * file stays short.
+ */
+export function stepProgress(): (step: string, share: number) => void {
+  const line = progressLine();
+  let shown = '';
+  return (step, share) => {
+    const text = `${step}: ${5 * Math.floor(20 * share)} %`;
+    if (text === shown) return;
+    shown = text;
+    line.update(text);
+    if (share >= 1) line.end();
+  };
+}
+
+const FLUSH_BYTES = 64 * 1024;
+
+/**
+ * Prints a long or endless sequence, no faster than it is read. Gathers what is at hand into one write. Resolves at the
+ * end of `items`, or once nobody reads any more.
+ */
+export async function printAll<Item>(
+  output: Writable,
+  items: (signal: AbortSignal) => AsyncIterable<Item>,
+  encode: (item: Item) => readonly Uint8Array[],
+): Promise<void> {
+  const unread = new AbortController();
+  let [pieces, bytes]: [Uint8Array[], number] = [[], 0];
+  let written = Promise.resolve();
+  const flush = (): void => {
+    if (pieces.length === 0) return;
+    const chunk = Buffer.concat(pieces);
+    [pieces, bytes] = [[], 0];
+    written = new Promise((resolve) =>
+      output.write(chunk, (error) => {
+        if (error != null) unread.abort();
+        resolve();
+      }),
+    );
+  };
+  try {
+    for await (const item of items(unread.signal)) {
+      if (pieces.length === 0) setImmediate(flush);
+      for (const piece of encode(item)) {
+        pieces.push(piece);
+        bytes += piece.length;
+      }
+      if (bytes >= FLUSH_BYTES) flush();
+      if (bytes === 0 || output.writableNeedDrain) await written;
+      if (unread.signal.aborted) return;
+    }
+  } finally {
+    flush();
+    await written;
+  }
 }

@@ -1,9 +1,8 @@
 /** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
 import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
 import { VERSION } from '../base/version.ts';
-import { type Command, fullNameOf, type ParentCommand, tableOf } from './command.ts';
+import { type Command, EXIT, fullNameOf, type ParentCommand, tableOf } from './command.ts';
 import type { ListedCommand } from './commands/index.ts';
-import { EXIT } from './exit-codes.ts';
 import { badOption, type Options, type Settings } from './options/options.ts';
 import { dashed, resolveSettings } from './options/settings.ts';
 

@@ -4,8 +4,8 @@ import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { ScriptoriumError } from '../../src/base/errors.ts';
-import { appendInput } from '../../src/cli/services/logs/append-input.ts';
-import { printAll } from '../../src/cli/services/logs/print-all.ts';
+import { printAll } from '../../src/cli/output.ts';
+import { appendInput } from '../../src/cli/services/logs/commands.ts';
 import { encodeRecord, FORMATS } from '../../src/cli/services/logs/record-formats.ts';
 import { LocalLogs } from '../apps/logs/local-logs.ts';
 

@@ -1,10 +1,11 @@
 /** Command line options that several commands have. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { type Access, openSecurity } from '../../net/security.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { address, addresses, choice, directoryPath, filePath, integer, toggle } from './options.ts';
+import { address, addresses, badOption, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({
   description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
@@ -73,4 +74,24 @@ export async function readAccess({ cluster: file, tls: given }: ClusterAccess): 
 export async function readContacts(settings: ClusterAccess, named: readonly string[] = []): Promise<Contacts> {
   const scribes = contactsOf(await readClusterFile(settings.cluster));
   return { ...(await readAccess(settings)), scribes, workers: named };
+}
+
+/** The name by which programs import what belongs to the state machine. */
+const NAMED_LOGS_PACKAGE = 'scriptorium/logs';
+
+export interface MachineModule {
+  readonly name?: string;
+  readonly module: URL;
+}
+
+/** The option `--machine`: a file with a state machine, or the name of one that comes with this program. */
+export const machineOption = filePath({
+  description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; without it the key-value store.`,
+});
+
+/** Rejects with BAD_OPTION if there is no such file. */
+export async function machineAt(option: string, given: string): Promise<MachineModule> {
+  if (given === NAMED_LOGS_PACKAGE) return (await import('../../apps/logs/module.ts')).NAMED_LOGS;
+  if (!existsSync(given)) throw badOption(`${option}: there is no file ${given}`);
+  return { module: pathToFileURL(given) };
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { encodeCommand } from '../../../src/apps/kv/format.ts';
-import { EXIT } from '../../../src/cli/exit-codes.ts';
+import { EXIT } from '../../../src/cli/command.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { sh } from '../../../src/tools/fleet/shell.ts';
 import { ROOT } from '../../harness/root.ts';

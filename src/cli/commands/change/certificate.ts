@@ -13,6 +13,7 @@ import {
   certificatesBelow,
   certify,
   certifyCluster,
+  DEFAULT_DAYS,
   distribute,
   endsSoon,
   endsWithin,
@@ -20,9 +21,7 @@ import {
   isDue,
   renew,
 } from '../../../ops/operator/pki/certificates.ts';
-import { type Command, defineCommand, type ParentCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
-import { certificateDays } from '../../options/certificate-days.ts';
+import { type Command, defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import {
   badOption,
   certificateHolder,
@@ -30,11 +29,21 @@ import {
   directoryPath,
   hosts,
   identifier,
+  integer,
   toggle,
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
+
+/** `--days`, for the commands that make a certificate. */
+const certificateDays = integer({
+  description: 'How long it is valid.',
+  defaultValue: DEFAULT_DAYS,
+  minimum: 1,
+  maximum: 3650,
+  unit: 'days',
+});
 
 const parent: ParentCommand = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
 

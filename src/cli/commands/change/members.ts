@@ -20,8 +20,7 @@ import {
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
-import { defineCommand, type ParentCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import {
   address,
   badOption,

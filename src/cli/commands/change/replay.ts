@@ -7,14 +7,11 @@ import { withClusterHistory, withDirectoryHistory } from '../../../ops/operator/
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../ops/operator/control/replay.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
-import { machineAt } from '../../options/machine-option.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
-import { allowBuffered, json, readAccess, tls } from '../../options/shared.ts';
-import { formatCount, note, print, printJson } from '../../output.ts';
+import { allowBuffered, json, machineAt, readAccess, tls } from '../../options/shared.ts';
+import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
-import { stepProgress } from '../../step-progress.ts';
 
 const options = {
   machine: filePath({ description: 'State-machine module to check.' }),

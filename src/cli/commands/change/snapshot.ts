@@ -3,12 +3,10 @@
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { scribeIn } from '../../../net/rpc/status-queries.ts';
 import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
-import { defineCommand, type ParentCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
-import { formatBytes, formatTable, print, printJson } from '../../output.ts';
-import { packProgress } from '../../pack-progress.ts';
+import { formatBytes, formatTable, packProgress, print, printJson } from '../../output.ts';
 
 const parent: ParentCommand = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 

@@ -12,8 +12,7 @@ import {
 import { nameOf } from '../../../tools/bench/findings.ts';
 import type { Figures } from '../../../tools/bench/resampling.ts';
 import type { BenchRun } from '../../../tools/bench/run.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, list } from '../../options/options.ts';
 import { formatCount, formatFigures, formatMicros, print } from '../../output.ts';
 import { BENCH } from './bench.ts';

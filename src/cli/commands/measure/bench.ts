@@ -25,8 +25,7 @@ import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/targ
 import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
 import { describeRun } from '../../bench-table.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {

@@ -2,8 +2,7 @@
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT, exitCodeOf } from '../../exit-codes.ts';
+import { defineCommand, EXIT, exitCodeOf } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, type Option, refuse } from '../../options/options.ts';
 import { printJson } from '../../output.ts';

@@ -1,7 +1,6 @@
 /** `probe-disk`: measures how fast a disk is in each write mode. The results help to choose the write options. */
 import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, print, printJson } from '../../output.ts';

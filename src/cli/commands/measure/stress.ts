@@ -18,8 +18,7 @@ import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {

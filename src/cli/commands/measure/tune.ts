@@ -16,8 +16,7 @@ import { clusterSubject, journalSubject, type Subject } from '../../../tools/tun
 import { tune as findBest, type TuneReport } from '../../../tools/tune/tune.ts';
 import { codeOf, latency, settingsFileOf, summaryOf, unitOf } from '../../../tools/tune/words.ts';
 import { describeTable } from '../../bench-table.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {

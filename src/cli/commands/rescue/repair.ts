@@ -6,8 +6,7 @@ import {
   type RepairPlan,
   repairDirectory,
 } from '../../../storage/journal-repair.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';

@@ -1,7 +1,6 @@
 /** `skip`: has all workers skip a log entry that ends their state machines. */
 import { skipEntry } from '../../../ops/operator/control/skip.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, integer } from '../../options/options.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';

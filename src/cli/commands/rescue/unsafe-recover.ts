@@ -1,8 +1,7 @@
 /** `unsafe-recover`: makes a new cluster after a quorum is lost for ever. The user must first confirm the plan. */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import {
   badOption,
   clusterIdentifier,
@@ -12,8 +11,7 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
-import { formatTable, print, printJson } from '../../output.ts';
-import { packProgress } from '../../pack-progress.ts';
+import { formatTable, packProgress, print, printJson } from '../../output.ts';
 
 const options = {
   from: directoryPaths({

@@ -17,13 +17,11 @@ import {
   openLocalCluster,
 } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { toldToStop } from '../../lifetime.ts';
-import { machineOption } from '../../options/machine-option.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
-import { allowBuffered, json, logLevel, readContacts, transport } from '../../options/shared.ts';
-import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
+import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../services/redis/options.ts';

@@ -20,8 +20,7 @@ import { makeCluster, restoreCluster } from '../../../ops/operator/offline/new-c
 import { formatFromSnapshot, restoredFrom } from '../../../ops/operator/offline/restored-cluster.ts';
 import { withAuthority } from '../../../ops/operator/pki/authority.ts';
 import { certifyCluster } from '../../../ops/operator/pki/certificates.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import {
   badOption,
@@ -37,10 +36,8 @@ import {
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
-import { note, print, printJson } from '../../output.ts';
-import { packProgress } from '../../pack-progress.ts';
+import { note, packProgress, print, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource, until } from '../../services/archive/options.ts';
-import { stepProgress } from '../../step-progress.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;

@@ -15,11 +15,9 @@ import { startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfScribe } from '../../../ops/admin/nodes.ts';
 import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import type { WriteOptions } from '../../../storage/journal-types.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
-import { lease } from '../../options/lease-option.ts';
 import {
   address,
   badOption,
@@ -31,7 +29,7 @@ import {
   type Settings,
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
-import { securityOf, securityOptions } from '../../options/security-options.ts';
+import { electionTimeoutMillis, lease, securityOf, securityOptions, zone } from '../../options/server-options.ts';
 import {
   admin,
   advertise,
@@ -41,8 +39,6 @@ import {
   reservedDescriptors,
   transport,
 } from '../../options/shared.ts';
-import { electionTimeoutMillis } from '../../options/timing-options.ts';
-import { zone } from '../../options/zone-options.ts';
 
 // Options for how a scribe writes its journal to disk. The `probe-disk` command helps to choose these options.
 

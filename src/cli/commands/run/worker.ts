@@ -1,10 +1,12 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
 
 import { dirname, join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import type { RespServer } from '../../../apps/kv/server.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
+import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
@@ -14,13 +16,9 @@ import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-ser
 import { adminOfWorker } from '../../../ops/admin/nodes.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { WorkerNode } from '../../../start-worker.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
-import { followFile } from '../../follow-file.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
-import { lease } from '../../options/lease-option.ts';
-import { machineAt, machineOption } from '../../options/machine-option.ts';
 import {
   address,
   addresses,
@@ -33,10 +31,24 @@ import {
   type Settings,
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
-import { securityOf, securityOptions } from '../../options/security-options.ts';
-import { admin, advertise, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
-import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
-import { placementOptions } from '../../options/zone-options.ts';
+import {
+  electionTimeoutMillis,
+  heartbeatMillis,
+  lease,
+  placementOptions,
+  securityOf,
+  securityOptions,
+} from '../../options/server-options.ts';
+import {
+  admin,
+  advertise,
+  json,
+  logLevel,
+  machineAt,
+  machineOption,
+  reservedDescriptors,
+  transport,
+} from '../../options/shared.ts';
 import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
@@ -134,6 +146,26 @@ async function byFiles(settings: Settings<typeof options>, id: string, log: Logg
   return { known, listen, advertise, security, accompany: () => null };
 }
 
+const READ_AGAIN_MILLIS = 2000;
+
+/** Rereads the cluster file while a worker cannot serve, because the scribes may have new addresses. */
+function followFile(
+  path: string,
+  node: WorkerNode,
+  known: { readonly clusterId: string; readonly scribes: readonly string[] },
+  log: Logger,
+): PeriodicTask {
+  let { scribes } = known;
+  const poll = async (): Promise<void> => {
+    if (node.whyNotReady() === null) return;
+    const file = await readClusterFile(path).catch(() => null); // if the file is unreadable, keep the known addresses
+    if (file === null || file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
+    scribes = contactsOf(file);
+    node.setScribeAddresses(scribes);
+  };
+  return new PeriodicTask(READ_AGAIN_MILLIS, poll, warnIn(log));
+}
+
 export const worker = defineCommand({
   name: 'worker',
   summary: 'run the state machine, lead or follow',
@@ -221,13 +253,13 @@ export const worker = defineCommand({
       logger: log,
     });
     const node = await orStop(starting, async () => await engine?.close());
-    const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
+    const following = settings.cluster === undefined ? null : followFile(settings.cluster, node, known, log);
     const companion = start.accompany(node);
     let redis: RespServer | null = null;
     let streams: StreamsServer | null = null;
     let side: AdminServer | null = null;
     const stop = async (): Promise<void> => {
-      unfollow();
+      following?.stop();
       companion?.stop();
       await side?.close();
       await engine?.finish();

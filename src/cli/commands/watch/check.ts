@@ -1,13 +1,12 @@
 /** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
 import { checkCluster, type Verdict } from '../../../ops/operator/monitor/check.ts';
 import { writeReport } from '../../../ops/operator/monitor/report.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
-import { findingLines } from '../../finding-lines.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { filePath } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
+import { findingLines } from './status.ts';
 
 const options = {
   ...clusterContacts,

@@ -1,8 +1,7 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
 import { type InspectReport, inspectDirectory } from '../../../storage/journal-inspect.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';

@@ -6,7 +6,7 @@ import { describeTransport } from '../../../net/links/links.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../../../ops/operator/health/facts.ts';
-import type { Finding, FindingCode } from '../../../ops/operator/health/findings.ts';
+import { describe, type Finding, type FindingCode } from '../../../ops/operator/health/findings.ts';
 import { findingsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
 import { describeVersions } from '../../../ops/operator/health/protocols.ts';
 import { describeServices } from '../../../ops/operator/health/services.ts';
@@ -18,9 +18,7 @@ import {
   type ScribeReport,
 } from '../../../ops/operator/monitor/cluster-status.ts';
 import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
-import { findingLines } from '../../finding-lines.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
@@ -36,6 +34,17 @@ const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<FindingCode, ErrorCode>(
   ['no-leader', 'NO_LEADER'],
   ['full-memory', 'MEMORY_FULL'],
 ]);
+
+/** Findings as lines of text, for `status` and `check`. One line for all servers that have the same. */
+export function findingLines(findings: readonly Finding[]): readonly string[] {
+  const locations = new Map<string, string[]>();
+  for (const finding of findings) {
+    const { severity, code, where, costs, remedy } = finding;
+    const key = `${severity}: ${code}: \n: ${describe(finding)}. Cost: ${costs}. Remedy: ${remedy}.`;
+    locations.set(key, [...(locations.get(key) ?? []), where]);
+  }
+  return [...locations].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+}
 
 function exitCodeFor(findings: readonly Finding[]): number {
   for (const { code, what, costs, remedy } of findings) {

@@ -17,12 +17,10 @@ import {
   newestConfiguration,
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
-import { defineCommand, type ParentCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import { badOption, filePath, url } from '../../options/options.ts';
 import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
-import { formatCount, note, print, printable, printJson } from '../../output.ts';
-import { stepProgress } from '../../step-progress.ts';
+import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
 
 const ARCHIVE_PARENT: ParentCommand = {

@@ -8,7 +8,7 @@ import { leaderAmong } from '../../../net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { Client } from '../../../node/client/client.ts';
 import { type ClusterContacts, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { EXIT } from '../../command.ts';
 import { assertReached, type clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { badOption, type Settings } from '../../options/options.ts';
 import { printable } from '../../output.ts';

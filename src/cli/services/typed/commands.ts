@@ -5,12 +5,10 @@ import { describeMachine } from '../../../apps/typed/client/outcomes.ts';
 import type { MachineDescription } from '../../../apps/typed/format/calls.ts';
 import { isRefusal } from '../../../apps/typed/format/refusal.ts';
 import { nearest } from '../../../base/options.ts';
-import { defineCommand } from '../../command.ts';
-import { EXIT } from '../../exit-codes.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
-import { note, print, printable } from '../../output.ts';
-import { printAll } from '../logs/print-all.ts';
+import { note, print, printAll, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 
 const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', test: (value) => value !== '' });
