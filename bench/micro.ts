@@ -5,8 +5,7 @@
 import { Bench } from 'tinybench';
 import { crc32c } from '../src/base/addon/addon.ts';
 import { PendingAppends } from '../src/storage/tick-commit.ts';
-import { decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
-import { BatchCursor } from '../src/wire/batch/batch-cursor.ts';
+import { BatchCursor, decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
 import { BatchStage } from '../src/wire/batch/batch-stage.ts';
 import { EntryWriter } from '../src/wire/batch/entries.ts';
 

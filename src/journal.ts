@@ -27,5 +27,4 @@ export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
 export { type InspectReport, inspectDirectory } from './storage/journal-inspect.ts';
 export { planRepair, type RepairPlan, repairDirectory } from './storage/journal-repair.ts';
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
-export type { LogEntry } from './storage/log-reader.ts';
-export type { AppendOptions, FollowOptions, ReadOptions, Sublog } from './storage/sublog.ts';
+export type { AppendOptions, FollowOptions, LogEntry, ReadOptions, Sublog } from './storage/sublog.ts';

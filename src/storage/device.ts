@@ -1,5 +1,6 @@
-/** Names the disk under a directory, for reports. */
+/** What the system tells of the disk under a directory: its name, and its free space. */
 import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 
 /** Reads a small file in /sys. Returns an empty string if the file does not exist. */
@@ -25,4 +26,13 @@ export function deviceOf(directory: string): string | null {
   const disk = readLine(join(device, 'partition')) === '' ? device : dirname(device);
   const details = [readLine(join(disk, 'device', 'model')), readLine(join(disk, 'queue', 'write_cache'))];
   return `${basename(device)} (${details.filter((detail) => detail !== '').join(', ')})`;
+}
+
+/**
+ * The only place where a server asks for the free space of a disk. Bytes that this process may still use in the file
+ * system of `directory`; null if the system does not tell.
+ */
+export async function freeBytes(directory: string): Promise<number | null> {
+  const disk = await statfs(directory).catch(() => null);
+  return disk === null ? null : disk.bavail * disk.bsize;
 }

@@ -9,9 +9,8 @@ import {
   type RecoveryReport,
   WRITE_RULES,
 } from './journal-types.ts';
-import { LogCountLimit } from './log-count-limit.ts';
 import { retry } from './retry.ts';
-import { Sublog } from './sublog.ts';
+import { LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
 /** What a `DurableLog` has written since it was opened, and what its disk can do. */

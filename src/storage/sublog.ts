@@ -3,12 +3,10 @@ import { types } from 'node:util';
 import { ScriptoriumError } from '../base/errors.ts';
 import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
-import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
+import { BATCH_HEADER_BYTES, BatchCursor } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';
-import type { LogCountLimit } from './log-count-limit.ts';
-import { type LogEntry, type ReadSource, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
 
 /** Options of `append`, `appendBatch` and `appendEncoded`. */
@@ -53,6 +51,82 @@ const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGN
 const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1) });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
+
+/** Maximum number of logs in one directory; must equal `kMaxSublogs` in native/index/log_index.h. */
+const MAX_LOGS = 65_536;
+
+/**
+ * Limits the number of logs in one directory, because each segment file starts with the state of all logs. An emptied
+ * log still counts, because the directory must remember its next index. The limit is checked before an append joins a
+ * shared disk write, so only the append to the new log fails.
+ */
+export class LogCountLimit {
+  #taken: number;
+
+  constructor(taken: number) {
+    this.#taken = taken;
+  }
+
+  take(sublog: number): ScriptoriumError | null {
+    if (this.#taken >= MAX_LOGS) {
+      return new ScriptoriumError(
+        'TOO_MANY_LOGS',
+        `no place for log ${sublog}: the directory has ${MAX_LOGS} logs; append to one that was emptied, or use another directory`,
+      );
+    }
+    this.#taken += 1;
+    return null;
+  }
+}
+
+/** What `read` and `follow` yield. */
+export interface LogEntry {
+  readonly index: number;
+  /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
+  readonly bytes: Uint8Array;
+}
+
+export interface ReadSource {
+  lastIndex(): number;
+  /** The error with which the log refuses appends; null while the log accepts appends. */
+  refusal(): ScriptoriumError | null;
+  grown(signal: AbortSignal | undefined): Promise<void>;
+  readBatches(fromIndex: number, maxBytes: number): Promise<Uint8Array>;
+}
+
+const FIRST_CHUNK_BYTES = 64 * 1024;
+const MAX_CHUNK_BYTES = 1024 * 1024;
+
+/**
+ * Reads durable entries in chunks, which grow: one entry is read quickly, and so is a whole log. Yields the entries `from`
+ * to `last`. If `last` is null, waits for more until an abort, or until the log is closed.
+ */
+async function* readLog(
+  source: ReadSource,
+  from: number,
+  last: number | null,
+  signal?: AbortSignal,
+): AsyncGenerator<LogEntry, void, undefined> {
+  let next = from;
+  let chunkBytes = FIRST_CHUNK_BYTES;
+  while ((last === null || next <= last) && !signal?.aborted) {
+    const refusal = source.refusal();
+    if (last === null && refusal?.code === 'CLOSED') return;
+    if (next > source.lastIndex()) {
+      if (refusal !== null) throw refusal;
+      await source.grown(signal);
+      continue;
+    }
+    const cursor = new BatchCursor(await source.readBatches(next, chunkBytes));
+    chunkBytes = Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
+    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) {
+      if (cursor.index < next) continue;
+      if ((last !== null && cursor.index > last) || signal?.aborted) return;
+      yield { index: cursor.index, bytes };
+      next = cursor.index + 1;
+    }
+  }
+}
 
 /** Readers that wait for a log to change. */
 class WaitingReaders {

@@ -7,13 +7,13 @@ import type { Append } from '../../src/core/messages.ts';
 import type { Batch } from '../../src/core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
+  BatchCursor,
   batchBody,
   decodeBatch,
   decodeBatches,
   encodeBatch,
   encodeBatchInPlace,
 } from '../../src/wire/batch/batch.ts';
-import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
 import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
 import { EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';

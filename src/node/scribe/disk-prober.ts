@@ -2,9 +2,9 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { freeBytes } from '../../storage/device.ts';
 import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
-import { freeBytes } from '../../storage/free-space.ts';
 
 const FOLDER = 'probe-disk';
 const WRITES = 20;

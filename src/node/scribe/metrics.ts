@@ -5,7 +5,7 @@ import type { Logger } from '../../base/log.ts';
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
 import { History } from '../../net/status/event-history.ts';
-import { freeBytes } from '../../storage/free-space.ts';
+import { freeBytes } from '../../storage/device.ts';
 import { ScribeReadiness } from './readiness.ts';
 
 const POLL_MILLIS = 5000;

@@ -4,8 +4,7 @@
  * last label counts. A log without a label is an unfinished upload.
  */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { encodeBatch } from '../../wire/batch/batch.ts';
-import { BatchCursor } from '../../wire/batch/batch-cursor.ts';
+import { BatchCursor, encodeBatch } from '../../wire/batch/batch.ts';
 import { BatchStage } from '../../wire/batch/batch-stage.ts';
 import { encodeEntry } from '../../wire/batch/entries.ts';
 import { type Label, manifestOf, OBJECT_LABEL } from '../../wire/objects.ts';

@@ -16,7 +16,7 @@ import {
   ORIGIN,
 } from '../../../core/types.ts';
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
-import { freeBytes } from '../../../storage/free-space.ts';
+import { freeBytes } from '../../../storage/device.ts';
 import { encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
 import { checkPiece, deadBy, piecesOf } from '../../../wire/packs/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
