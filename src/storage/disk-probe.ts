@@ -1,5 +1,3 @@
-/** Measures the speed of durable disk writes. The result helps to choose the write mode and the batch size. */
-import { rmSync } from 'node:fs';
 import { addon, type NativeDiskProbe } from '../base/addon/addon.ts';
 import { promising } from './journal-errors.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
@@ -9,10 +7,6 @@ export type DiskProbe = NativeDiskProbe;
 
 /** Tests the disk of directory `parent`: 10 to 100,000 `writes` per test. Errors: BAD_OPTION, READ_ONLY, NO_SPACE. */
 export async function probeDisk(parent: string, writes = 500): Promise<DiskProbe> {
-  const directory = await makeScratchDirectory(parent, 'probe-disk');
-  try {
-    return await promising(() => addon().probeDisk(directory, writes));
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
+  await using directory = await makeScratchDirectory(parent, 'probe-disk');
+  return await promising(() => addon().probeDisk(directory.path, writes));
 }

@@ -20,3 +20,7 @@ export function cannotMake(path: string, cause: unknown): ScriptoriumError {
   const [meaning, reason] = MEANINGS[code] ?? (['IO_ERROR', message] as const);
   return new ScriptoriumError(meaning, `cannot make ${path}: ${reason}`, { cause });
 }
+
+/** Waits for `work`, which makes `path`. Rejects with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
+export const making = <T>(path: string, work: Promise<T>): Promise<T> =>
+  work.catch((cause: unknown) => Promise.reject(cannotMake(path, cause)));

@@ -4,18 +4,7 @@ import type { DamagedRange, JournalIdentity } from '../base/addon/values.ts';
 import type { ScriptoriumError } from '../base/errors.ts';
 import { NUMBER, oneOf, type Rules } from '../base/options.ts';
 
-export type {
-  DamagedRange,
-  HardState,
-  IndexTerm,
-  InspectedBlock,
-  InspectedLog,
-  InspectedSegment,
-  JournalIdentity,
-  JournalStats,
-  RecoveryReport,
-  SublogState,
-} from '../base/addon/values.ts';
+export type * from '../base/addon/values.ts';
 
 /** Number of the cluster's replicated log. A journal can hold several logs, called sublogs, each with a number. */
 export const CLUSTER_SUBLOG = 0;

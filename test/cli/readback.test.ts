@@ -34,7 +34,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     for (const [index, sequence] of claims) acknowledgements.add(index, sequence, 1);
     assert.equal(acknowledgements.count, claims.length);
     const file = await readClusterFile(cluster.clusterFile);
-    return acknowledgements.countFound(quorums === undefined ? file : { ...file, quorums }, command);
+    return (await acknowledgements.readBack(quorums === undefined ? file : { ...file, quorums }, command)).found;
   };
 
   before(async () => {

@@ -1,7 +1,6 @@
 /** Measures how fast the disk is on its own, in the same minute as the load that is compared with it. */
 
 import { execFile } from 'node:child_process';
-import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
@@ -67,13 +66,10 @@ async function measureDisk(directory: string, seconds: number): Promise<DiskFigu
 
 /** Measures the disk of directory `parent` for `seconds` seconds with fio, or shorter with `probe-disk` if fio is missing. */
 export async function measureDiskAlone(parent: string, seconds: number): Promise<DiskAlone | null> {
-  const directory = await makeScratchDirectory(parent, 'disk-alone');
-  try {
-    const measured = await measureDisk(directory, seconds);
-    return measured === null ? aloneIn(await probeDisk(directory, PROBE_WRITES)) : { measuredWith: 'fio', ...measured };
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-  }
+  await using directory = await makeScratchDirectory(parent, 'disk-alone');
+  const measured = await measureDisk(directory.path, seconds);
+  if (measured === null) return aloneIn(await probeDisk(directory.path, PROBE_WRITES));
+  return { measuredWith: 'fio', ...measured };
 }
 
 /** Returns the result of the best write mode; null if no mode works on this file system. */

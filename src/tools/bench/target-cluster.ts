@@ -3,7 +3,6 @@
  * `embedded` the worker runs inside the benchmark process; in mode `client` it runs in its own process.
  */
 
-import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -66,10 +65,10 @@ const WORKER_PORT = 20;
 
 export async function startOwnCluster(options: OwnClusterOptions): Promise<TargetCluster> {
   const { mode, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
-  const directory = await makeScratchDirectory(parentDirectory);
+  const { path: directory, remove } = await makeScratchDirectory(parentDirectory);
   const workers = mode === 'client' ? 1 : 0;
   const flags = ['--transport', transport];
-  const closers: (() => Promise<unknown>)[] = [() => rm(directory, { recursive: true, force: true })];
+  const closers: (() => Promise<unknown>)[] = [remove];
   const close = async (): Promise<void> => {
     for (let closer = closers.pop(); closer !== undefined; closer = closers.pop()) await closer();
   };

@@ -2,11 +2,13 @@
  * A cluster on this machine, with one process per scribe and worker, on ports and directories that they keep over
  * restarts. Restarts nothing by itself, so that the effect of a failure is seen.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { allEnded } from '../../base/all-ended.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
+import { splitAddress } from '../../net/address.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../ops/operator/files/directories.ts';
 import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
@@ -219,9 +221,7 @@ export async function openLocalCluster(options: LocalClusterOptions): Promise<Lo
   return new LocalCluster(layout, { ...options, ...flags, logDirectory, foreground: true });
 }
 
-const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1));
-
-const basePortOf = (cluster: ClusterFile): number => portOf(cluster.scribes[0]!.address) - 1;
+const basePortOf = (cluster: ClusterFile): number => splitAddress(cluster.scribes[0]!.address).port - 1;
 
 async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> {
   const { directory, basePort, scribes, allowBuffered = false } = options;

@@ -58,11 +58,6 @@ export class Acknowledgements {
     return sequence === undefined || Number.isNaN(sequence) ? null : sequence;
   }
 
-  /** Counts the acknowledged entries that a commit quorum of scribes holds. An unreachable scribe counts as empty. */
-  async countFound(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<number> {
-    return (await this.readBack(cluster, command)).found;
-  }
-
   /** Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty. */
   async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<ReadBack> {
     const { clusterId, scribes } = cluster;

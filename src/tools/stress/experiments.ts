@@ -42,10 +42,7 @@ export const EXPERIMENTS = {
       const scribes = cluster.scribes.map(({ id }) => id);
       await cluster.losePower(scribes, random.pick([0, 0.5, 0.9]));
       await Promise.all(workers.map((id) => cluster.process(id).killHard()));
-      await Promise.all([
-        ...scribes.map((id) => cluster.startScribe(id)),
-        ...workers.map((id) => cluster.startWorker(id)),
-      ]);
+      await cluster.startAll();
     },
   },
   'bit-flip-minority': {
@@ -128,7 +125,7 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     await load;
     isLoaded = false;
     await whole(cluster);
-    const found = await acknowledgements.countFound(await readClusterFile(cluster.clusterFile), command);
+    const { found } = await acknowledgements.readBack(await readClusterFile(cluster.clusterFile), command);
     const seconds = (performance.now() - start) / 1000;
     return { acknowledged: acknowledgements.count, found, faultCount: struck, seconds };
   } finally {

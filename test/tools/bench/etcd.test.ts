@@ -10,7 +10,7 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 test('etcd stores single puts and batches', { skip: missing('etcd') }, async () => {
   const folder = temporaryDirectory();
-  const etcd = await startEtcd(folder, async () => {});
+  const etcd = await startEtcd(folder);
   const put = (first: number, batch: number, valueBytes: number): Promise<unknown> =>
     etcd.target({ batch, valueBytes, entropy: 0 }).caller()(first, performance.now());
   try {

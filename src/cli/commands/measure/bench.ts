@@ -1,13 +1,15 @@
 /** `bench`: measures writes, compared with the disk alone. Uses a running system or starts a temporary cluster. */
+
 import { access, constants, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
+import { allEnded } from '../../../base/all-ended.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
+import { making } from '../../../storage/file-errors.ts';
 import { fileSystemOf } from '../../../tools/bench/environment.ts';
 import { isComplete } from '../../../tools/bench/findings.ts';
 import { type HostProfile, hostProfiler } from '../../../tools/bench/hosts/profile.ts';
@@ -45,6 +47,14 @@ import {
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
+
+export const basePort = integer({
+  description: 'Base port of an own cluster.',
+  defaultValue: 7300,
+  minimum: 1,
+  maximum: 65_300,
+  unit: 'port',
+});
 
 const options = {
   workload: choice({
@@ -122,13 +132,7 @@ const options = {
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
-  basePort: integer({
-    description: 'Base port of an own cluster.',
-    defaultValue: 7300,
-    minimum: 1,
-    maximum: 65_300,
-    unit: 'port',
-  }),
+  basePort,
   transport,
   allowBuffered,
   html: filePath({ description: 'Write a page with charts and findings to this file.' }),
@@ -170,7 +174,7 @@ type WithHosts = Subject & { readonly profileHosts?: () => Promise<HostProfile> 
 
 async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<WithHosts> {
   const { note } = context;
-  const { redis, scribeCount: scribes, basePort, transport: wanted } = settings;
+  const { redis, scribeCount: scribes, transport: wanted } = settings;
   const workload = workloadOf(settings);
   const joined = isJoined(settings);
   const verify = isVerified(settings);
@@ -203,7 +207,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     machine: workload === 'append' ? COUNTER : undefined,
     parentDirectory,
     scribes,
-    basePort,
+    basePort: settings.basePort,
     allowBuffered: settings.allowBuffered,
     transport: wanted,
   });
@@ -257,23 +261,12 @@ async function check(settings: BenchSettings): Promise<void> {
       throw isScriptoriumError(error) ? badOption(`--batch with --value-bytes: ${error.message}`) : error;
     }
   }
-  for (const file of [settings.html, settings.out, settings.hlog])
-    if (file !== undefined) await writing(file, () => access(dirname(file), constants.W_OK));
+  await checkWritable([settings.html, settings.out, settings.hlog]);
 }
 
-async function writing(path: string, action: () => Promise<void>): Promise<void> {
-  try {
-    await action();
-  } catch (cause) {
-    throw cannotMake(path, cause);
-  }
-}
-
-/** Closes all, even if one cannot be closed. That error is thrown at the end. */
-async function closeAll(subjects: readonly Subject[]): Promise<void> {
-  const closed = await Promise.allSettled(subjects.map((subject) => subject.close()));
-  const failed = closed.find((outcome) => outcome.status === 'rejected');
-  if (failed !== undefined) throw failed.reason;
+/** Rejects if one of the files that are named could not be written after a measurement. */
+export async function checkWritable(files: readonly (string | undefined)[]): Promise<void> {
+  for (const file of files) if (file !== undefined) await making(file, access(dirname(file), constants.W_OK));
 }
 
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
@@ -305,14 +298,14 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
         ),
     });
   } finally {
-    await closeAll([subject, ...others]);
+    await allEnded([subject, ...others].map((one) => one.close()));
   }
 }
 
 async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): Promise<void> {
-  if (html !== undefined) await writing(html, () => writeFile(html, runPageOf(run)));
-  if (out !== undefined) await writing(out, () => writeFile(out, `${JSON.stringify(run, null, 2)}\n`));
-  if (hlog !== undefined) await writing(hlog, () => writeFile(hlog, intervalLogOf(run)));
+  if (html !== undefined) await making(html, writeFile(html, runPageOf(run)));
+  if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(run, null, 2)}\n`));
+  if (hlog !== undefined) await making(hlog, writeFile(hlog, intervalLogOf(run)));
 }
 
 export const BENCH = { name: 'bench', summary: 'measure writes, compared with the disk alone' } as const;

@@ -4,25 +4,11 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
 import { defineCommand, EXIT, exitCodeOf } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { badOption, type Option, refuse } from '../../options/options.ts';
+import { badOption, jsonText } from '../../options/options.ts';
 import { printJson } from '../../output.ts';
 import { measureAll } from './bench.ts';
 import { JOB_COMMAND, type Job, type JobLine } from './load-host.ts';
 import { measureTuning } from './tune.ts';
-
-const job: Option<Partial<Job>> = {
-  kind: 'single',
-  placeholder: 'json',
-  description: 'What to measure.',
-  defaultValue: {},
-  parse(given) {
-    try {
-      return { ...JSON.parse(String(given)) };
-    } catch {
-      return refuse(given, 'JSON');
-    }
-  },
-};
 
 const tell = (line: JobLine): void => printJson(line);
 
@@ -45,11 +31,11 @@ export const measureJob = defineCommand({
   summary: 'make the load of bench or tune on this host',
   examples: ['{}'],
   hidden: true,
-  options: { job },
+  options: { job: jsonText({ description: 'What to measure.', defaultValue: '{}' }) },
   operands: ['job'],
   async run(settings) {
     try {
-      tell({ result: await measure(settings.job) });
+      tell({ result: await measure({ ...JSON.parse(settings.job) }) });
       return EXIT.done;
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;

@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
 import { formatClock } from '../../../ops/web/browser/data.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
+import { making } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
@@ -88,11 +88,7 @@ const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {
 const PROGRESS_LINES = 20;
 
 async function makeEmpty(directory: string): Promise<void> {
-  try {
-    await mkdir(directory, { recursive: true });
-  } catch (cause) {
-    throw cannotMake(directory, cause);
-  }
+  await making(directory, mkdir(directory, { recursive: true }));
   if ((await readdir(directory)).length > 0)
     throw new ScriptoriumError('NOT_EMPTY', `${directory} holds files; --out-dir names another directory`);
 }

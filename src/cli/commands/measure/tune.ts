@@ -1,10 +1,10 @@
 /** `tune`: finds how many calls in flight and commands per call suit a temporary cluster, or a running one. */
-import { rmSync } from 'node:fs';
-import { access, constants, statfs, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+
+import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
-import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { freeBytes } from '../../../storage/device.ts';
+import { making } from '../../../storage/file-errors.ts';
+import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { hostsLegend, hostsTable } from '../../../tools/bench/hosts/hosts-table.ts';
 import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
@@ -31,7 +31,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, print } from '../../output.ts';
-import { defaultDiskDirectory } from './bench.ts';
+import { basePort, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 
 const target: Option<Goal> = {
@@ -74,27 +74,12 @@ const options = {
     maximum: 64 * 1024,
     unit: 'bytes',
   }),
-  basePort: integer({
-    description: 'Base port of the cluster.',
-    defaultValue: 7300,
-    minimum: 1,
-    maximum: 65_300,
-    unit: 'port',
-  }),
+  basePort,
   transport,
   allowBuffered,
   out: filePath({ description: 'Write the report to this file, as JSON.' }),
   html: filePath({ description: 'Write the report as a page with charts to this file.' }),
 };
-
-async function writing(file: string | undefined, action: (file: string) => Promise<void>): Promise<void> {
-  if (file === undefined) return;
-  try {
-    await action(file);
-  } catch (cause) {
-    throw cannotMake(file, cause);
-  }
-}
 
 function printReport(report: TuneReport): void {
   const percentile = report.goal?.percentile ?? 'p50';
@@ -127,8 +112,8 @@ function printReport(report: TuneReport): void {
 const NEEDED_GIB = 3;
 
 async function checkSpace(directory: string): Promise<void> {
-  const disk = await statfs(directory).catch(() => null); // whoever makes the files says best what is wrong
-  if (disk === null || disk.bavail * disk.bsize >= NEEDED_GIB * 2 ** 30) return;
+  const free = await freeBytes(directory); // if it is unknown, whoever makes the files says best what is wrong
+  if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
   throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
 }
 
@@ -144,17 +129,8 @@ async function openSubject(settings: TuneSettings, context: RunContext): Promise
     });
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   await checkSpace(parentDirectory);
-  if (settings.journal) {
-    const directory = await makeScratchDirectory(parentDirectory);
-    const remove = (): void => rmSync(directory, { recursive: true, force: true });
-    try {
-      const subject = await journalSubject(directory, settings.valueBytes, settings.allowBuffered);
-      return { ...subject, close: () => subject.close().finally(remove) };
-    } catch (error) {
-      remove();
-      throw error;
-    }
-  }
+  const { journal, valueBytes, allowBuffered: isBuffered } = settings;
+  if (journal) return openInScratchDirectory(parentDirectory, (it) => journalSubject(it, valueBytes, isBuffered));
   const cluster = await startOwnCluster({
     ...settings,
     mode: 'embedded',
@@ -163,7 +139,7 @@ async function openSubject(settings: TuneSettings, context: RunContext): Promise
     scribes: 3,
     snapshotLogBytes: 0,
   });
-  return clusterSubject(cluster, settings.valueBytes);
+  return clusterSubject(cluster, valueBytes);
 }
 
 interface Tuned {
@@ -203,12 +179,12 @@ export const tune = defineCommand({
     const { out, html, cluster, journal, dir } = settings;
     if (cluster !== undefined && (journal || dir !== undefined))
       throw badOption('--journal and --dir do not go with --cluster, which has its own disks');
-    for (const file of [out, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
+    await checkWritable([out, html]);
     const signal = abortedWhenToldToStop();
     const { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning);
     printReport(report);
-    await writing(out, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
-    await writing(html, (file) => writeFile(file, pageOfTuning(report)));
+    if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(report, null, 2)}\n`));
+    if (html !== undefined) await making(html, writeFile(html, pageOfTuning(report)));
     if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
     return signal.aborted ? EXIT.failed : EXIT.done;
   },

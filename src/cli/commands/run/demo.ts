@@ -1,10 +1,11 @@
 /** `demo` (also `npm start`): writes to a cluster, kills its leader, and checks that no acknowledged entry is lost. */
-import { rm } from 'node:fs/promises';
+
 import { describeTransport } from '../../../net/links/links.ts';
 import { scribeStatus } from '../../../net/rpc/status-queries.ts';
-import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
+import { probeDisk } from '../../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
+import { aloneIn, type DiskAlone } from '../../../tools/bench/disk-alone.ts';
 import { type LocalCluster, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
@@ -36,14 +37,6 @@ const options = {
 /** Number of durable writes that tell how fast the disk is. */
 const PROBE_WRITES = 300;
 
-/** Measures durable writes of the smallest size, one at a time: what an application without group commit would get. */
-async function singleWrites(directory: string): Promise<DiskProbe['rows'][number] | undefined> {
-  const { rows } = await probeDisk(directory, PROBE_WRITES);
-  return rows
-    .filter(({ inFlight, failure }) => inFlight === 1 && failure === null)
-    .sort((a, b) => a.bytes - b.bytes)[0];
-}
-
 function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly string[])[] {
   const { p50, p90, p99, p999, max } = latencyMicros;
   const named = {
@@ -56,10 +49,7 @@ function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly st
   return Object.entries(named).map(([name, micros]) => [name, formatMicros(micros)]);
 }
 
-function printResult(
-  { recorded, leaderBefore, leaderAfter, readBack }: Demonstration,
-  disk: DiskProbe['rows'][number] | undefined,
-): void {
+function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstration, disk: DiskAlone | null): void {
   const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');
   const { throughput, latencyMicros } = recorded;
   const [median = [], ...latencies] = latencyRows(recorded);
@@ -68,7 +58,7 @@ function printResult(
     formatTable([
       ['', '', 'to one durable write at a time'],
       ['throughput', `${formatCount(throughput)} entries/s`, ratio(throughput, disk?.writesPerSecond)],
-      [...median, ratio(latencyMicros.p50, disk?.p50Micros)],
+      [...median, ratio(latencyMicros.p50, disk?.latencyMicros.p50)],
       ...latencies,
       [
         'longest write gap',
@@ -92,7 +82,7 @@ export const demo = defineCommand({
   async run(settings) {
     const { seconds, basePort } = settings;
     const signal = abortedWhenToldToStop();
-    const directory = await makeScratchDirectory(await defaultDiskDirectory());
+    const { path: directory, remove } = await makeScratchDirectory(await defaultDiskDirectory());
     const progress = progressLine();
     let cluster: LocalCluster | null = null;
     try {
@@ -109,7 +99,8 @@ export const demo = defineCommand({
       const writes = told?.directIo === true ? 'O_DIRECT' : 'buffered writes';
       note(`3 scribes, 3 workers, ${writes} and fsync, in ${directory}`);
       if (told !== null) note(`links use ${describeTransport(told.links)}`);
-      const disk = await singleWrites(directory);
+      // One durable write at a time is what an application without group commit would get.
+      const disk = aloneIn(await probeDisk(directory, PROBE_WRITES));
       const result = await demonstrate({
         ...settings,
         cluster,
@@ -132,7 +123,7 @@ export const demo = defineCommand({
       return lost === 0 && acknowledged > 0 ? EXIT.done : EXIT.foundWrong;
     } finally {
       await cluster?.stop();
-      await rm(directory, { recursive: true, force: true });
+      await remove();
     }
   },
 });

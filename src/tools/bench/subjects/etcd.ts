@@ -62,8 +62,8 @@ async function leading(url: string): Promise<string> {
   return url;
 }
 
-/** Closing it calls `remove`. `url` is that of the leader. */
-export async function startEtcd(directory: string, remove: () => Promise<void>): Promise<Subject & { url: string }> {
+/** `url` is that of the leader. */
+export async function startEtcd(directory: string): Promise<Subject & { url: string }> {
   const urls = (await freePorts(2 * MEMBERS.length)).map((port) => `http://127.0.0.1:${port}`);
   const members = MEMBERS.map((name, at) => ({ name, client: urls[2 * at]!, peer: urls[2 * at + 1]! }));
   const servers: ForeignServer[] = [];
@@ -102,7 +102,6 @@ export async function startEtcd(directory: string, remove: () => Promise<void>):
       async close() {
         session.destroy();
         await stop();
-        await remove();
       },
     };
   } catch (error) {

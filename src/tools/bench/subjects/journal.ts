@@ -1,10 +1,11 @@
 /** `DurableLog` alone on one disk, in this process: no network and no state machine. */
-import { rm } from 'node:fs/promises';
+
 import { join } from 'node:path';
 import { DurableLog } from '../../../journal.ts';
-import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
 import { appendWorkload } from '../../load/workload.ts';
+import { UNOBSERVED } from './kv.ts';
 import { Written } from './written.ts';
 
 const TRIM_MILLIS = 50;
@@ -32,16 +33,11 @@ export interface JournalOptions {
   readonly verify: boolean;
 }
 
-export async function journalSubject({ parentDirectory, allowBuffered, verify }: JournalOptions): Promise<Subject> {
-  const directory = await makeScratchDirectory(parentDirectory);
-  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
-  let log: DurableLog;
-  try {
-    log = await DurableLog.open({ directory: join(directory, 'log'), create: true, allowBuffered });
-  } catch (error) {
-    await remove();
-    throw error;
-  }
+export const journalSubject = (options: JournalOptions): Promise<Subject> =>
+  openInScratchDirectory(options.parentDirectory, (directory) => openIn(directory, options));
+
+async function openIn(directory: string, { allowBuffered, verify }: JournalOptions): Promise<Subject> {
+  const log = await DurableLog.open({ directory: join(directory, 'log'), create: true, allowBuffered });
   /** The last entry that the reader has, if there is one. */
   let readIndex = Number.POSITIVE_INFINITY;
   const stopTrimming = verify ? null : startTrimming(log, () => Math.min(log.lastIndex, readIndex));
@@ -50,9 +46,8 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
   return {
     mode: 'DurableLog',
     system: {
-      pids: [process.pid],
+      ...UNOBSERVED,
       transport: 'none',
-      scribes: null,
       directIo,
       writeMode,
       directory,
@@ -60,8 +55,6 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
         const { syncs, blockBytes } = log.stats();
         return { syncs, bytes: blockBytes };
       },
-      stages: () => null,
-      resetStages: () => {},
     },
     target({ batch, valueBytes, entropy }: Calls) {
       const command = appendWorkload(valueBytes, entropy);
@@ -99,7 +92,6 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
     async close() {
       await stopTrimming?.();
       await log.close();
-      await remove();
     },
   };
 }

@@ -2,13 +2,13 @@
 
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '../../../net/free-ports.ts';
-import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
 import { appendWorkload } from '../../load/workload.ts';
 import { startEtcd } from './etcd.ts';
@@ -141,19 +141,14 @@ export const OTHERS = ['etcd', 'redis', 'lmdb', 'sqlite', 'level'] as const;
 export type Other = (typeof OTHERS)[number];
 
 /** Opens a store in a new directory below `parent`, which closing it removes. Throws Unavailable with the reason. */
-export async function openOther(name: Other, parent: string): Promise<Subject> {
-  const directory = await makeScratchDirectory(parent);
-  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
-  try {
-    if (name === 'etcd') return await startEtcd(directory, remove);
-    return name === 'redis' ? await startRedis(directory, remove) : await openStore(STORES[name], directory, remove);
-  } catch (error) {
-    await remove();
-    throw error;
-  }
+export function openOther(name: Other, parent: string): Promise<Subject> {
+  return openInScratchDirectory<Subject>(parent, (directory) => {
+    if (name === 'etcd') return startEtcd(directory);
+    return name === 'redis' ? startRedis(directory) : openStore(STORES[name], directory);
+  });
 }
 
-async function openStore(kind: StoreKind, directory: string, remove: () => Promise<void>): Promise<Subject> {
+async function openStore(kind: StoreKind, directory: string): Promise<Subject> {
   const store = await kind.open(join(directory, 'store'));
   // SQLite commits synchronously: without a turn of the event loop after each commit, no timer would ever fire. All callers
   // share this turn, so that their next entries share a commit.
@@ -179,21 +174,17 @@ async function openStore(kind: StoreKind, directory: string, remove: () => Promi
       };
     },
     readBack: async () => null,
-    async close() {
-      await store.close();
-      await remove();
-    },
+    close: () => store.close(),
   };
 }
 
-async function startRedis(directory: string, remove: () => Promise<void>): Promise<Subject> {
+async function startRedis(directory: string): Promise<Subject> {
   const [port = 0] = await freePorts(1);
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const where = ['--port', String(port), '--bind', '127.0.0.1', '--dir', directory];
   const server = await startServer('redis-server', [...where, ...durable]);
-  const onClose = (): Promise<void> => server.stop().then(remove);
   const system = { ...UNOBSERVED, pids: [process.pid, server.pid], directory };
-  const options = { host: '127.0.0.1', port, prefix: 'bench:', verify: false, onClose, system };
+  const options = { host: '127.0.0.1', port, prefix: 'bench:', verify: false, onClose: server.stop, system };
   try {
     return { ...(await whenStarted(() => keyValueSubject(options))), mode: 'redis' };
   } catch (error) {
