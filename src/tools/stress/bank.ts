@@ -3,25 +3,22 @@
  * number to a ledger. So the ledger says which transfers took effect, how often and in which order, and what every balance was
  * after each: judge-bank.ts compares that with what the clients were told.
  */
-import { EventEmitter, once } from 'node:events';
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeQuery, encodeTransaction } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { Client, type ClientOptions } from '../../node/client/client.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
+import { type Call, Clients } from './clients.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
-import type { Call } from './load.ts';
+import { BETWEEN_ATTEMPTS_MILLIS, FINAL_TIMEOUT_MILLIS, MAX_DEADLINE_MILLIS, MIN_DEADLINE_MILLIS } from './load.ts';
 import type { Random } from './random.ts';
 import type { Said } from './store-access.ts';
 
 export const ACCOUNTS = 5;
 const MAX_AMOUNT = 100;
-const MIN_DEADLINE_MILLIS = 50;
-const MAX_DEADLINE_MILLIS = 3_000;
-const FINAL_TIMEOUT_MILLIS = 60_000;
-const BETWEEN_ATTEMPTS_MILLIS = 50;
 
 export type BankAction =
   | {
@@ -82,19 +79,18 @@ export class BankLoad {
   readonly #prefix: string;
   readonly #random: Random;
   readonly #observe: (call: Call) => void;
-  readonly #events = new EventEmitter();
+  readonly #tellers: Clients;
   #bank: Bank;
-  #running: Promise<unknown> = Promise.resolve();
   #phase = 0;
   #serial = 0;
   #stopped = false;
-  #failure: unknown;
 
   private constructor(clients: readonly Client[], random: Random, { prefix, observe }: BankOptions) {
     this.#prefix = prefix;
     this.#clients = clients;
     this.#random = random;
     this.#observe = observe;
+    this.#tellers = new Clients(observe);
     this.#bank = this.#newBank();
   }
 
@@ -104,19 +100,14 @@ export class BankLoad {
   }
 
   start(): void {
-    this.#running = Promise.all(this.#clients.map((client, position) => this.#run(`teller${position}`, client)));
-    this.#running.catch((error: unknown) => {
-      this.#failure = error;
-      this.#events.emit('end');
-    });
+    for (const [position, client] of this.#clients.entries()) this.#run(`teller${position}`, client);
   }
 
   /** Goes on with a new bank, and resolves to what happened to the old one. */
   async closePhase(): Promise<BankPhase> {
     const old = this.#bank;
     this.#bank = this.#newBank();
-    while (old.open > 0 && this.#failure === undefined) await once(this.#events, 'end');
-    if (this.#failure !== undefined) throw this.#failure;
+    await this.#tellers.until('the last calls to a bank', () => old.open === 0);
     const [client] = this.#clients as [Client];
     const ledger = await this.#readLedger(old, client);
     return { operations: old.recorder.history(), ledger };
@@ -125,7 +116,6 @@ export class BankLoad {
   /** Stops the clients, and resolves to what happened to the last bank. */
   async finish(): Promise<BankPhase> {
     this.#stopped = true;
-    await this.#running;
     const phase = await this.closePhase();
     await this.close();
     return phase;
@@ -140,17 +130,19 @@ export class BankLoad {
     return { name: `bank:${this.#prefix}${this.#phase++}`, recorder: new Recorder(), open: 0 };
   }
 
-  async #run(name: string, client: Client): Promise<void> {
+  #run(name: string, client: Client): void {
     const random = this.#random.fork();
-    while (!this.#stopped) {
+    this.#tellers.repeat(async () => {
+      if (this.#stopped) return 'done';
       const from = random.integer(0, ACCOUNTS);
       const to = (from + random.integer(1, ACCOUNTS)) % ACCOUNTS;
       const amount = random.integer(1, MAX_AMOUNT);
       const action: BankAction = random.chance(0.3)
         ? { kind: 'balances' }
         : { kind: 'transfer', id: ++this.#serial, from, to, amount };
-      await this.#perform(this.#bank, name, client, action, random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS));
-    }
+      const deadlineMillis = random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS);
+      return await this.#perform(this.#bank, name, client, action, deadlineMillis);
+    });
   }
 
   async #perform(bank: Bank, name: string, client: Client, action: BankAction, deadlineMillis: number): Promise<void> {
@@ -172,7 +164,6 @@ export class BankLoad {
     }
     this.#observe({ isWrite: action.kind === 'transfer', startMillis, endMillis: performance.now(), said });
     bank.open -= 1;
-    this.#events.emit('end');
   }
 
   async #readLedger({ name }: Bank, client: Client): Promise<string> {

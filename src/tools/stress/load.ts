@@ -4,21 +4,20 @@
  * own that nothing touches again until the end: it must still be there when everything is over. A long run closes one
  * chapter after another, and forgets each once it is judged.
  */
-import { EventEmitter, once } from 'node:events';
+
 import { setTimeout as pause } from 'node:timers/promises';
+import { type Call, Clients } from './clients.ts';
 import type { Action, Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import type { Random } from './random.ts';
 import type { Said, StoreAccess } from './store-access.ts';
 
 const KEYS_OF_A_KIND = 3;
-const MIN_DEADLINE_MILLIS = 50;
-const MAX_DEADLINE_MILLIS = 3_000;
+export const MIN_DEADLINE_MILLIS = 50;
+export const MAX_DEADLINE_MILLIS = 3_000;
 /** A key that cannot be read for so long at the end of its chapter is unreadable. */
-const FINAL_TIMEOUT_MILLIS = 60_000;
-const BETWEEN_ATTEMPTS_MILLIS = 50;
-/** A cluster that acknowledges too few writes for so long does not serve. */
-const WRITE_TIMEOUT_MILLIS = 60_000;
+export const FINAL_TIMEOUT_MILLIS = 60_000;
+export const BETWEEN_ATTEMPTS_MILLIS = 50;
 
 interface LoadCounts {
   readonly acknowledgedWrites: number;
@@ -30,14 +29,6 @@ interface LoadCounts {
 }
 
 type Writable = { -readonly [field in keyof LoadCounts]: LoadCounts[field] };
-
-/** One call that has ended, in milliseconds of `performance.now()`. */
-export interface Call {
-  readonly isWrite: boolean;
-  readonly startMillis: number;
-  readonly endMillis: number;
-  readonly said: Said;
-}
 
 interface Planned {
   readonly key: string;
@@ -70,15 +61,13 @@ export class Load {
   readonly #random: Random;
   readonly #accesses: readonly StoreAccess[];
   readonly #readers: readonly StoreAccess[];
-  readonly #events = new EventEmitter();
+  readonly #clients: Clients;
   readonly #prefix: string;
   readonly #observe: (call: Call) => void;
   #phase = emptyPhase();
-  #clients: Promise<unknown> = Promise.resolve();
   #generation = 0;
   #serial = 0;
   #stopped = false;
-  #failure: unknown;
 
   constructor(
     accesses: readonly StoreAccess[],
@@ -88,19 +77,14 @@ export class Load {
     this.#accesses = accesses;
     this.#readers = readers;
     this.#observe = observe;
+    this.#clients = new Clients(observe);
     this.#prefix = prefix;
     this.#random = random;
   }
 
   start(): void {
-    this.#clients = Promise.all([
-      ...this.#accesses.map((access, position) => this.#client(`client${position}`, access)),
-      ...this.#readers.map((access, position) => this.#client(`watcher${position}`, access)),
-    ]);
-    this.#clients.catch((error: unknown) => {
-      this.#failure = error;
-      this.#events.emit('end');
-    });
+    for (const [position, access] of this.#accesses.entries()) this.#run(`client${position}`, access);
+    for (const [position, access] of this.#readers.entries()) this.#run(`watcher${position}`, access);
   }
 
   /** From here on other keys are used. */
@@ -112,19 +96,9 @@ export class Load {
    * Resolves when `count` more writes were acknowledged. Rejects if this takes more than a minute, and when a client was told
    * something it cannot be told.
    */
-  async moreWrites(count: number): Promise<void> {
+  moreWrites(count: number): Promise<void> {
     const target = this.counts.acknowledgedWrites + count;
-    const end = performance.now() + WRITE_TIMEOUT_MILLIS;
-    const late = setTimeout(() => this.#events.emit('end'), WRITE_TIMEOUT_MILLIS + 1);
-    try {
-      while (this.counts.acknowledgedWrites < target) {
-        if (performance.now() > end)
-          throw new Error(`fewer than ${count} writes were acknowledged in ${WRITE_TIMEOUT_MILLIS / 1000} s`);
-        await this.#nextEnd();
-      }
-    } finally {
-      clearTimeout(late);
-    }
+    return this.#clients.until(`${count} acknowledged writes`, () => this.counts.acknowledgedWrites >= target);
   }
 
   /** Goes on with other keys. Resolves to everything that happened on those before, with a last read of each. */
@@ -132,7 +106,7 @@ export class Load {
     const old = this.#phase;
     this.#phase = emptyPhase();
     this.nextGeneration();
-    while (old.open > 0) await this.#nextEnd();
+    await this.#clients.until('the last calls of a chapter', () => old.open === 0);
     const keys = old.keys.values();
     await Promise.all(
       this.#accesses.map(async (access, position) => {
@@ -145,7 +119,6 @@ export class Load {
   /** Stops the clients, closes the last chapter, and resolves to what happened in it. */
   async finish(): Promise<Operation[]> {
     this.#stopped = true;
-    await this.#clients;
     const history = await this.closePhase();
     await Promise.all([...this.#accesses, ...this.#readers].map((access) => access.close()));
     return history;
@@ -157,21 +130,15 @@ export class Load {
     for (const access of [...this.#accesses, ...this.#readers]) void access.close();
   }
 
-  /** Resolves when a call has ended; rejects when a client was told something it cannot be told. */
-  async #nextEnd(): Promise<void> {
-    if (this.#failure === undefined) await once(this.#events, 'end');
-    if (this.#failure !== undefined) throw this.#failure;
-  }
-
-  async #client(name: string, access: StoreAccess): Promise<void> {
+  #run(name: string, access: StoreAccess): void {
     const random = this.#random.fork();
-    while (!this.#stopped) {
-      await access.ready();
-      if (this.#stopped) return;
+    this.#clients.repeat(async () => {
+      if (!this.#stopped) await access.ready();
+      if (this.#stopped) return 'done';
       const { key, action } = this.#readers.includes(access) ? this.#chooseRead(random) : this.#choose(name, random);
       const deadlineMillis = random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS);
-      await this.#perform(this.#phase, { name, access, key, action, deadlineMillis });
-    }
+      return await this.#perform(this.#phase, { name, access, key, action, deadlineMillis });
+    });
   }
 
   /** One call, recorded with the outcome the system claims for it. */
@@ -194,7 +161,6 @@ export class Load {
     }
     this.#observe({ isWrite: action.kind !== 'get', startMillis, endMillis: performance.now(), said });
     phase.open -= 1;
-    this.#events.emit('end');
     return said;
   }
 

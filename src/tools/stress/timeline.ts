@@ -1,7 +1,7 @@
 /** What clients saw over the time of a run: how many calls were answered, how fast, and the longest gap of each fault. */
 import { OtherPrograms } from '../load/other-programs.ts';
 import { type Recorded, Recorder } from '../load/recorder.ts';
-import type { Call } from './load.ts';
+import type { Call } from './clients.ts';
 
 export interface FaultRecord {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Clients that use a cluster in one way while it is harmed, with the judge of what they are told. */
-import type { Call } from './load.ts';
+import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
 import type { Target } from './target.ts';
 

@@ -11,9 +11,9 @@ import { parseDeadLetter } from '../../../apps/logs/format/dead-letter.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
+import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';
-import { Clients } from './clients.ts';
 import { GroupJudge } from './group-judge.ts';
 import { messageOf } from './messages.ts';
 

@@ -7,9 +7,9 @@ import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durab
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
+import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';
-import { Clients } from './clients.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamJudge } from './stream-judge.ts';
 

@@ -4,9 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/queries.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { Client } from '../../../node/client/client.ts';
+import { Clients } from '../clients.ts';
 import { openTyped } from '../typed/workload.ts';
 import type { OpenWorkload, Workload, WorkloadContext } from '../workload.ts';
-import { Clients } from './clients.ts';
 import { openGroups } from './groups.ts';
 
 export const LOG_WORKLOADS = ['streams', 'groups', 'typed'] as const;

@@ -7,7 +7,7 @@ import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { isRefusal, type MachineClient, machineClient } from '../../../machine.ts';
 import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
-import { Clients } from '../logs/clients.ts';
+import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';
 import { EVENTS } from './events.ts';

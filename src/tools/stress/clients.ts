@@ -1,15 +1,23 @@
 /** The clients of one workload. Each repeats a step until it is stopped, and the first that fails stops all. */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { isScriptoriumError } from '../../../base/errors.ts';
-import { WrongAnswer } from '../answers.ts';
-import type { Call } from '../load.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
+import { WrongAnswer } from './answers.ts';
+import type { Said } from './store-access.ts';
 
 /** A cluster that makes no progress for so long does not serve. */
 const PROGRESS_MILLIS = 60_000;
 const AFTER_FAILURE_MILLIS = 20;
 /** Errors that say that something is lost. */
 const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'LOG_DELETED', 'RANGE_GONE'];
+
+/** One call that has ended, in milliseconds of `performance.now()`. */
+export interface Call {
+  readonly isWrite: boolean;
+  readonly startMillis: number;
+  readonly endMillis: number;
+  readonly said: Said;
+}
 
 /** How a call ended. */
 type Ending<T> =
