@@ -187,7 +187,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
 }
 
 /** Reads a batch's first index and entry count. Verifies no checksum. Throws BAD_BATCH if no batch is at `offset`. */
-export function readBatchPlace(bytes: Uint8Array, offset: number): Pick<BatchHeader, 'firstIndex' | 'count'> {
+function readBatchPlace(bytes: Uint8Array, offset: number): Pick<BatchHeader, 'firstIndex' | 'count'> {
   if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
   const view = new DataView(bytes.buffer, bytes.byteOffset + offset, BATCH_HEADER_BYTES);
   if (view.getUint32(0, true) !== MAGIC) throw badBatch('its magic is wrong');
