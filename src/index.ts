@@ -69,10 +69,11 @@ export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
 export type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
-export type { ArchiveOptions, SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
+export type { BareWorkerOptions, SnapshotOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
+export type { ArchiveOptions } from './ops/archive/service/open.ts';
 export type { ArchiveProgress, ArchiveStatus } from './ops/archive/service/status.ts';
 export {
   type CommittedCommand,
@@ -90,7 +91,7 @@ export {
   readClusterFile,
   writeClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export { type StartWorkerOptions, startWorker, WorkerNode } from './start-worker.ts';
+export { type StartWorkerOptions, startWorker, WorkerNode, type WorkerNodeOptions } from './start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

@@ -1,19 +1,39 @@
 /** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
 
 import { hostname } from 'node:os';
-import { checkArgument, OBJECT, TEXT } from './base/options.ts';
+import { checkArgument, integer, nested, OBJECT, optionsCheck, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
 import { BareWorker, type WorkerOverrides, type WorkerParts } from './node/worker/node.ts';
-import type { WorkerNodeOptions, WorkerSettings } from './node/worker/options.ts';
-import { type ArchiveOptions, checkWorkerOptions } from './node/worker/options.ts';
+import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
 import type { LazyService, ServiceFactory } from './node/worker/service.ts';
+import type { ArchiveOptions } from './ops/archive/service/open.ts';
 import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
+import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   logs: { load: async () => (await import('./apps/logs/server/server.ts')).logsService },
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
   timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
 };
+
+/** Options of `WorkerNode.start`. */
+export interface WorkerNodeOptions extends BareWorkerOptions {
+  /**
+   * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
+   * @example const archive = { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 };
+   * @defaultValue none, unless the log names one
+   */
+  readonly archive?: ArchiveOptions | undefined;
+}
+
+const checkArchive = optionsCheck<ArchiveOptions>({
+  url: TEXT,
+  keyFile: TEXT,
+  retentionDays: integer(1, MAX_RETENTION_DAYS),
+});
+const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: nested(checkArchive) });
+
+type Settings = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
 
 /** Options are read at once, so that a wrong one ends the start. Without any, the service runs while the log names an archive. */
 async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFactory | LazyService> {
@@ -42,9 +62,9 @@ export class WorkerNode extends BareWorker {
    */
   static start(options: WorkerNodeOptions, overrides?: WorkerOverrides): Promise<WorkerNode>;
   /** @internal */
-  static start(options: WorkerSettings, overrides?: WorkerOverrides): Promise<WorkerNode>;
-  static async start(options: WorkerSettings, overrides?: WorkerOverrides): Promise<WorkerNode> {
-    checkWorkerOptions(options);
+  static start(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode>;
+  static async start(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode> {
+    checkOptions(options);
     const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
     return await BareWorker.launch((parts) => new WorkerNode(parts), services, options, overrides);
   }

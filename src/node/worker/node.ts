@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -165,6 +166,7 @@ export abstract class BareWorker implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<Worker> {
+    workerTiming(options); // Raft uses it only once a scribe has answered, which is too late to refuse it
     checkServerRuntime();
     const given = options.machine;
     const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];

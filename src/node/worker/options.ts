@@ -13,18 +13,18 @@ import {
   nested,
   OBJECT,
   optionsCheck,
+  type Rules,
   required,
   rule,
   TEXT,
 } from '../../base/options.ts';
-import { REPLACE_AFTER_MILLIS, workerTiming } from '../../core/timing.ts';
+import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import type { SettingsLease } from '../../net/rpc/settings.ts';
 import type { Access, SharingSecurity } from '../../net/security.ts';
-import { MAX_RETENTION_DAYS } from '../../wire/configuration.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { LogService } from '../client/log-service.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
@@ -37,34 +37,8 @@ import type { BatchLimits } from './proposals/batch-limits.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
 import type { LazyService, ServiceFactory } from './service.ts';
 
-/** The option `archive` of a worker. */
-export interface ArchiveOptions {
-  /**
-   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
-   * archive. From then on the log decides, and `scriptorium archive set` changes it.
-   * @defaultValue what the log says
-   */
-  readonly url?: string | undefined;
-  /**
-   * File with the key that encrypts the archive: 64 hex digits.
-   * @defaultValue none: no encryption
-   */
-  readonly keyFile?: string | undefined;
-  /**
-   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
-   * @defaultValue nothing is ever deleted
-   */
-  readonly retentionDays?: number | undefined;
-}
-
-const checkArchiveOptions = optionsCheck<ArchiveOptions>({
-  url: TEXT,
-  keyFile: TEXT,
-  retentionDays: integer(1, MAX_RETENTION_DAYS),
-});
-
-/** Options of `WorkerNode.start`. */
-export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
+/** The options of a worker that belong to no service. */
+export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   /** Name of the worker, for people: letters, digits, `.`, `_`, `-`. */
   readonly workerId: string;
   /** Id of the cluster, as in its cluster file: 32 hex digits. */
@@ -116,12 +90,6 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
    */
   readonly leaseMillis?: number;
   /**
-   * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
-   * @example const archive = { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 };
-   * @defaultValue none, unless the log names one
-   */
-  readonly archive?: ArchiveOptions | undefined;
-  /**
    * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there.
    * @defaultValue none
    */
@@ -139,7 +107,7 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
 }
 
 /** The options with what only this package gives: shared security, and more about the thread. */
-export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
+export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine'> {
   readonly machine: MachineHostOptions | Engine;
 }
 
@@ -180,7 +148,7 @@ export const retentionOf = ({
   snapshotLogBytes,
   retainLogBytes = Math.ceil((snapshotLogBytes || DEFAULT_SNAPSHOT_LOG_BYTES) / 4),
   retainLogMillis = DEFAULT_RETAIN_MILLIS,
-}: Pick<WorkerNodeOptions, 'snapshotLogBytes' | 'retainLogBytes' | 'retainLogMillis'>): {
+}: Pick<BareWorkerOptions, 'snapshotLogBytes' | 'retainLogBytes' | 'retainLogMillis'>): {
   bytes: number;
   millis: number;
 } => ({ bytes: retainLogBytes, millis: retainLogMillis });
@@ -227,7 +195,7 @@ function checkEngine({ name, start, status, services = {} }: Engine): void {
   checkServices(services);
 }
 
-const checkEach = optionsCheck<WorkerNodeOptions>({
+export const WORKER_RULES: Rules<BareWorkerOptions> = {
   ...SERVER_RULES,
   ...BATCH_RULES,
   workerId: required(WORKER_ID),
@@ -250,14 +218,7 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
   electionTimeoutMillis: NUMBER,
   heartbeatMillis: NUMBER,
   leaseMillis: NUMBER,
-  archive: nested(checkArchiveOptions),
   leaderZone: ZONE,
   spares: ADDRESSES,
   replaceAfterMillis: integer(REPLACE_AFTER_MILLIS.min),
-});
-
-/** Throws BAD_OPTION. Raft uses its timing only once a scribe has answered, which is too late to refuse it. */
-export function checkWorkerOptions(options: WorkerSettings): void {
-  checkEach(options);
-  workerTiming(options);
-}
+};

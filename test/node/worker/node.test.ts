@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
+import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
 import { WorkerNode } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
 import { writeTree } from '../../harness/temporary.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
-import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
+import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
 
 const MACHINE = { module: new URL('../../node/machine/machines/list.js', import.meta.url) };

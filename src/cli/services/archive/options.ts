@@ -1,7 +1,7 @@
 /** The options that say where an archive is, and how far to read it. Every worker loads them, so they load nothing of the archive. */
 
-import type { ArchiveOptions } from '../../../node/worker/options.ts';
 import type { Until } from '../../../ops/archive/plan/restore.ts';
+import type { ArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { filePath, integer, type Option, refuse, type Settings, text, url } from '../../options/options.ts';
 

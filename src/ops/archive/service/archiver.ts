@@ -8,12 +8,11 @@ import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
 import { keepsStore } from '../../../core/membership.ts';
 import type { ArchiveSetting, Batch } from '../../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
-import type { ArchiveOptions } from '../../../node/worker/options.ts';
 import type { ColdTier, Service, ServiceFactory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Archive } from '../archive.ts';
 import { markKey } from '../format/names.ts';
 import { isGone } from './attempts.ts';
-import { keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
+import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
 import { type ArchiveProgress, archiveMetrics, archiveStatus } from './status.ts';
 import { Uploader } from './uploader.ts';
 

@@ -2,13 +2,32 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
-import type { ArchiveOptions } from '../../../node/worker/options.ts';
 import { MAX_URL_BYTES } from '../../../wire/configuration.ts';
 import { Archive } from '../archive.ts';
 import type { ArchiveKey } from '../format/key.ts';
 import { readKeyFile } from '../key-file.ts';
 import { checkStoreUrl, openStore } from '../store/open.ts';
 import type { ArchiveStatus } from './status.ts';
+
+/** The option `archive` of a worker. */
+export interface ArchiveOptions {
+  /**
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
+   * archive. From then on the log decides, and `scriptorium archive set` changes it.
+   * @defaultValue what the log says
+   */
+  readonly url?: string | undefined;
+  /**
+   * File with the key that encrypts the archive: 64 hex digits.
+   * @defaultValue none: no encryption
+   */
+  readonly keyFile?: string | undefined;
+  /**
+   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
+   * @defaultValue nothing is ever deleted
+   */
+  readonly retentionDays?: number | undefined;
+}
 
 /** What a worker was started with. */
 export interface OwnArchive {
