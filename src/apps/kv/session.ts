@@ -74,13 +74,16 @@ export class Session {
     switch (name) {
       case 'PING':
         return known(first === undefined ? resp.status('PONG') : resp.bulk(first));
+      case 'ECHO': // `redis-cli --pipe` ends with it
+        return known(request.length === 2 ? resp.bulk(first!) : resp.wrongArity('echo'));
       case 'HELLO':
         return this.#hello(first, second);
       case 'INFO':
         return known(resp.bulk(replicationSection(this.#describe())));
       case 'CONFIG': {
-        const value = first?.toUpperCase() === 'GET' ? SETTINGS.get(second ?? '') : undefined;
-        return value === undefined ? null : known(resp.map(this.#protocol, { [second!]: resp.bulk(value) }));
+        if (first?.toUpperCase() !== 'GET' || second === undefined) return null;
+        const value = SETTINGS.get(second);
+        return known(resp.map(this.#protocol, value === undefined ? {} : { [second]: resp.bulk(value) }));
       }
       default:
         return null;

@@ -151,6 +151,7 @@ test('a transaction is one entry; a read inside it sees its writes', async () =>
 const SESSIONS: readonly (readonly [lines: string, replies: string])[] = [
   ['HELLO 4', '-NOPROTO unsupported protocol version|'],
   ['HELLO 3 AUTH default x|AUTH x|GET a', '-ERR …--engine|-ERR …--engine redis-server|$-1|'],
+  ['ECHO hi|ECHO|CONFIG GET maxmemory', "$2|hi|-ERR wrong number of arguments for 'echo' command|*0|"],
   ['SELECT 1', "-ERR unknown command 'SELECT': …--engine redis-server|"],
   ['DEL a|GET a|HELLO 3|GETDEL a|CONFIG GET save|HELLO 2|GET a', ':0|$-1|%5|…|_|%1|$4|save|$0||*10|…|$-1|'],
   ['HELLO 3|MULTI|GET a|SET a $-1|GET a|EXEC', '%5|…|+OK|+QUEUED|+QUEUED|+QUEUED|*3|_|+OK|$3|$-1|'],
