@@ -95,6 +95,8 @@ class Connection {
   #admit: (() => void) | null;
   readonly #waiting: Task[] = [];
   #waitingBytes = 0;
+  /** What the store leaves unanswered is sent again, so a round takes twice as much as the last one got answered. */
+  #roundTasks = MAX_TASKS;
   #protocol = 2;
   #withdrawalTimer: NodeJS.Timeout | undefined;
   #isServing = false;
@@ -186,6 +188,7 @@ class Connection {
       socket.uncork();
     }
     this.#isServing = false;
+    if (this.#waiting.length === 0) this.#roundTasks = MAX_TASKS;
     if (this.#isClosing || (this.#hasEnded && this.#waiting.length === 0)) endGently(socket);
   }
 
@@ -204,7 +207,7 @@ class Connection {
     const tasks: Task[] = [];
     const isQuery = this.#waiting[0]?.effect === 'reads';
     let bytes = 0;
-    for (let task = this.#waiting[0]; task !== undefined && tasks.length < MAX_TASKS; task = this.#waiting[0]) {
+    for (let task = this.#waiting[0]; task !== undefined && tasks.length < this.#roundTasks; task = this.#waiting[0]) {
       bytes += sizeOfStep(task);
       const belongs = isQuery ? task.effect === 'reads' : task.protocol === undefined;
       if (tasks.length > 0 && (!belongs || bytes > MAX_BYTES)) break;
@@ -239,7 +242,9 @@ class Connection {
 
   #repliesIn(answer: Uint8Array, tasks: readonly Task[]): Uint8Array {
     const { answered, replies } = decodeAnswer(answer);
-    if (answered < tasks.length) this.#requeue(tasks.slice(answered));
+    const hasStopped = answered < tasks.length;
+    if (hasStopped) this.#requeue(tasks.slice(answered));
+    this.#roundTasks = Math.min(MAX_TASKS, Math.max(hasStopped ? 2 : this.#roundTasks, 2 * answered));
     return replies;
   }
 

@@ -338,6 +338,18 @@ test('C05 large replies are asked of the log as the client reads them, and not a
   assert.equal((await talk(deaf, '', 100 * reply.length)).length, 100 * reply.length);
 });
 
+test('C05 a pipeline that stops at large replies does not put its rest into the log again and again', async () => {
+  const { server, log } = await start();
+  const socket = await open(server);
+  const value = 'v'.repeat(17_000);
+  await expectTalk(socket, request('SET', 'big', value), '+OK\r\n');
+  log.entries.length = 0;
+  const input = 'SET a 1\r\nGET big\r\n'.repeat(100) + 'SET a 2\r\n'.repeat(500);
+  await expectTalk(socket, input, `+OK\r\n$17000\r\n${value}\r\n`.repeat(100) + '+OK\r\n'.repeat(500));
+  assert.ok(Buffer.concat(log.entries).length < 10 * input.length);
+  assert.ok(log.entries.length < 120, 'the rounds grow again');
+});
+
 test('N12 more connections than the cap are refused with an error', async () => {
   const { server } = await start({ maxConnections: 2 });
   const clients = [await open(server), await open(server)];
