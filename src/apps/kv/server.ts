@@ -16,15 +16,17 @@ import {
   watchForStalls,
 } from '../../hosting.ts';
 import type { ErrorCode, LogService, ProposeOptions, WorkerStatus } from '../../service.ts';
-import { isScriptoriumError } from '../../service.ts';
+import { isScriptoriumError, systemClock } from '../../service.ts';
 import * as resp from '../resp/encode.ts';
-import { ProtocolError, RequestParser } from '../resp/request-parser.ts';
+import { ProtocolError, type Request, RequestParser } from '../resp/request-parser.ts';
 import { decodeAnswer, encodePipeline, encodeQuery, encodeStep, sizeOfStep } from './format.ts';
 import { known, Session, type Task } from './session.ts';
 
 /** The port stops reading from a client while so much of it waits, and sends at most so much to the store at once. */
 const MAX_TASKS = 1024;
 const MAX_BYTES = 512 * 1024;
+/** Other work gets a turn when so much of a client is parsed. Blank lines, for example, take time but make no task. */
+const TURN_BYTES = 128 * 1024;
 /** After the end of its input, a client is taken for gone if a write is not answered in this time. */
 const LEFT_MILLIS = 1000;
 
@@ -54,6 +56,7 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
   const { host, security, worker, maxConnections = 1000 } = options;
   checkHost(host, 'the Redis port', security);
   watchForStalls();
+  const status = oncePerTurn(() => worker.status());
   const connections = new Map<Socket, Connection>();
   const port = await openPort({
     host,
@@ -64,7 +67,7 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
     connected(socket, name) {
       const admit = (): void => port.admit(socket);
       if (name !== null) admit();
-      connections.set(socket, new Connection(socket, worker, admit));
+      connections.set(socket, new Connection(socket, worker, status, admit));
       socket.on('close', () => connections.delete(socket));
     },
     full(socket) {
@@ -83,16 +86,30 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
   };
 }
 
+/** For what takes too long to be built for each request. */
+function oncePerTurn<Value>(build: () => Value): () => Value {
+  let value: Value | null = null;
+  return () => {
+    if (value === null) systemClock.soon(() => (value = null));
+    value ??= build();
+    return value;
+  };
+}
+
 class Connection {
   readonly #socket: Socket;
   readonly #worker: RespServerOptions['worker'];
-  readonly #session = new Session(() => this.#worker.status());
+  readonly #status: () => WorkerStatus;
+  readonly #session = new Session(() => this.#status());
   readonly #parser = new RequestParser();
   /** Gives up the writes of a client that has left. Those that have not reached a leader are never executed. */
   readonly #withdrawal = new AbortController();
   readonly #ifSpace: ProposeOptions = { signal: this.#withdrawal.signal };
   readonly #evenIfFull: ProposeOptions = { ...this.#ifSpace, evenIfFull: true };
   #admit: (() => void) | null;
+  readonly #unparsed: Buffer[] = [];
+  #turnBytes = 0;
+  #awaitsTurn = false;
   readonly #waiting: Task[] = [];
   #waitingBytes = 0;
   /** What the store leaves unanswered is sent again, so a round takes twice as much as the last one got answered. */
@@ -106,9 +123,10 @@ class Connection {
   #isClosing = false;
 
   /** `socket` must allow half-open connections. `admit` is called at the first request. */
-  constructor(socket: Socket, worker: RespServerOptions['worker'], admit: () => void) {
+  constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;
     this.#worker = worker;
+    this.#status = status;
     this.#admit = admit;
     socket.setNoDelay(true);
     socket.on('close', () => this.#withdrawal.abort());
@@ -117,7 +135,6 @@ class Connection {
     readRequests(socket, [], {
       received: (chunk) => this.#receive(chunk),
       ended: () => {
-        this.#hasEnded = true;
         if (this.#isServing) this.#limitWait();
         this.#wake();
       },
@@ -132,21 +149,50 @@ class Connection {
 
   #receive(chunk: Buffer): void {
     if (this.#isClosing || this.#hasEnded) return;
+    this.#unparsed.push(chunk);
+    this.#parse();
+  }
+
+  #parse(): void {
+    if (this.#isClosing || this.#socket.destroyed) return;
+    while (this.#unparsed.length > 0 && !this.#isFull && this.#turnBytes < TURN_BYTES) {
+      const chunk = this.#unparsed.shift()!;
+      this.#turnBytes += chunk.length;
+      this.#interpret(chunk);
+    }
+    if (this.#hasEnded) this.#unparsed.length = 0;
+    this.#wake();
+    this.#regulate();
+  }
+
+  #interpret(chunk: Buffer): void {
+    const take = (request: Request): void => {
+      this.#admit?.();
+      this.#admit = null;
+      this.#enqueue(this.#session.interpret(request));
+      this.#hasEnded = this.#session.hasQuit;
+    };
     try {
-      this.#parser.push(chunk, (request) => {
-        if (this.#hasEnded) return;
-        this.#admit?.();
-        this.#admit = null;
-        this.#enqueue(this.#session.interpret(request));
-        this.#hasEnded = this.#session.hasQuit;
-      });
+      const rest = this.#parser.push(chunk, take, () => this.#isFull);
+      if (rest.length > 0) this.#unparsed.unshift(rest);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      if (!this.#hasEnded) this.#enqueue(known(resp.error(`ERR Protocol error: ${error.message}`)));
+      this.#enqueue(known(resp.error(`ERR Protocol error: ${error.message}`)));
       this.#hasEnded = true;
     }
-    this.#wake();
-    if (this.#isFull) this.#socket.pause();
+  }
+
+  /** Reads only when all is parsed. The rest is parsed in a later turn, since known replies are sent without any wait. */
+  #regulate(): void {
+    if (this.#unparsed.length === 0) this.#socket.resume();
+    else this.#socket.pause();
+    if (this.#unparsed.length === 0 || this.#isFull || this.#awaitsTurn) return;
+    this.#awaitsTurn = true;
+    systemClock.soon(() => {
+      this.#awaitsTurn = false;
+      this.#turnBytes = 0;
+      this.#parse();
+    });
   }
 
   #enqueue(task: Task): void {
@@ -167,7 +213,7 @@ class Connection {
   }
 
   get #isFull(): boolean {
-    return this.#waiting.length >= MAX_TASKS || this.#waitingBytes >= MAX_BYTES;
+    return this.#hasEnded || this.#waiting.length >= MAX_TASKS || this.#waitingBytes >= MAX_BYTES;
   }
 
   #wake(): void {
@@ -180,7 +226,7 @@ class Connection {
     while (this.#waiting.length > 0 && !this.#isClosing && !socket.destroyed && !socket.writableNeedDrain) {
       const ready = this.#takeKnownReplies();
       const tasks = this.#takeRound();
-      if (socket.isPaused() && !this.#isFull) socket.resume();
+      if (this.#unparsed.length > 0) this.#regulate();
       const replies = tasks.length === 0 ? null : await this.#execute(tasks);
       socket.cork();
       if (ready !== '') socket.write(ready, 'latin1');
@@ -189,7 +235,8 @@ class Connection {
     }
     this.#isServing = false;
     if (this.#waiting.length === 0) this.#roundTasks = MAX_TASKS;
-    if (this.#isClosing || (this.#hasEnded && this.#waiting.length === 0)) endGently(socket);
+    const isOver = this.#hasEnded || (socket.readableEnded && this.#unparsed.length === 0);
+    if (this.#isClosing || (isOver && this.#waiting.length === 0)) endGently(socket);
   }
 
   #takeKnownReplies(): string {
@@ -251,7 +298,7 @@ class Connection {
   /** A client that has ended its side may still read, as `nc` does, or may have left. So its writes wait for no leader. */
   #limitWait(): void {
     clearTimeout(this.#withdrawalTimer);
-    const { role, leader } = this.#worker.status();
+    const { role, leader } = this.#status();
     if (role !== 'leader' && leader === null) this.#withdrawal.abort();
     else this.#withdrawalTimer = setTimeout(() => this.#withdrawal.abort(), LEFT_MILLIS);
   }

@@ -57,19 +57,24 @@ export class RequestParser {
     this.#isUnauthenticated = isUnauthenticated;
   }
 
-  /** Parse bytes from a client. Calls `request` for each complete request. Throws ProtocolError if data is invalid. */
-  push(chunk: Buffer, request: (request: Request) => void): void {
+  /**
+   * Parse bytes from a client. Calls `request` for each complete request. Throws ProtocolError if data is invalid.
+   * Stops as soon as `isFull`, and then returns the bytes that are left, which must be pushed next.
+   */
+  push(chunk: Buffer, request: (request: Request) => void, isFull = (): boolean => false): Buffer {
     this.#chunks.push(chunk);
     this.#chunkBytes += chunk.length;
-    if (this.#chunkBytes < this.#needed) return;
+    if (this.#chunkBytes < this.#needed) return EMPTY;
     this.#bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
     this.#offset = 0;
     this.#needed = 0;
-    while (this.#step(request));
+    let hasStopped = false;
+    while (!hasStopped && this.#step(request)) hasStopped = isFull();
     const rest = this.#bytes.subarray(this.#offset);
     this.#bytes = EMPTY;
-    this.#chunks = rest.length === 0 ? [] : [rest];
-    this.#chunkBytes = rest.length;
+    this.#chunks = hasStopped || rest.length === 0 ? [] : [rest];
+    this.#chunkBytes = hasStopped ? 0 : rest.length;
+    return hasStopped ? rest : EMPTY;
   }
 
   /** Parse the next line or word of a request. Returns false if more bytes must arrive first. */

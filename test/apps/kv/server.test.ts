@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
 import { createClient } from '@redis/client';
 import { type RespServer, type RespServerOptions, startRespServer } from '../../../src/apps/kv/server.ts';
+import { Session } from '../../../src/apps/kv/session.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { splitAddress } from '../../../src/net/address.ts';
@@ -348,6 +349,23 @@ test('C05 a pipeline that stops at large replies does not put its rest into the 
   await expectTalk(socket, input, `+OK\r\n$17000\r\n${value}\r\n`.repeat(100) + '+OK\r\n'.repeat(500));
   assert.ok(Buffer.concat(log.entries).length < 10 * input.length);
   assert.ok(log.entries.length < 120, 'the rounds grow again');
+});
+
+test('C05 a flood of requests that need no data leaves turns to others, and is answered to its end', async (context) => {
+  const { server, log } = await start();
+  const status = context.mock.method(log, 'status');
+  const interpret = context.mock.method(Session.prototype, 'interpret').mock;
+  let hasEnded = false;
+  const replies = untilEnd((await open(server)).end('INFO\n'.repeat(5000)), '').finally(() => (hasEnded = true));
+  let [turns, maxRequests] = [0, 0];
+  for (; !hasEnded; turns++) {
+    interpret.resetCalls();
+    await new Promise((resolve) => setImmediate(resolve));
+    maxRequests = Math.max(maxRequests, interpret.callCount());
+  }
+  assert.equal((await replies).split('# Replication').length, 5001);
+  assert.ok(maxRequests <= 2048, `${maxRequests} requests in one turn`);
+  assert.ok(status.mock.callCount() <= turns);
 });
 
 test('N12 more connections than the cap are refused with an error', async () => {
