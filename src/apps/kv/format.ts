@@ -30,6 +30,9 @@ export type Step<Word = Uint8Array> =
   | { readonly kind: 'transaction'; readonly commands: readonly (readonly Word[])[] }
   | { readonly kind: 'reply'; readonly reply: string };
 
+/** A step as it is in the log. That takes far less memory than many small words, and keeps no bytes around them alive. */
+export type Encoded = { readonly kind: 'encoded'; readonly bytes: Uint8Array };
+
 /** `u32 answered`, then the replies. The store stops early if they grow large, and the rest must be sent again. */
 interface Answer {
   readonly answered: number;
@@ -54,7 +57,8 @@ const sizeOfWord = (word: Uint8Array): number => 4 + word.length;
 
 export const sizeOfWords = (words: Words): number => sizeOfList(words, sizeOfWord);
 
-export function sizeOfStep(step: Step): number {
+export function sizeOfStep(step: Step | Encoded): number {
+  if (step.kind === 'encoded') return step.bytes.length;
   if (step.kind === 'command') return 1 + sizeOfWords(step.words);
   return 1 + (step.kind === 'transaction' ? sizeOfList(step.commands, sizeOfWords) : 4 + step.reply.length);
 }
@@ -69,16 +73,17 @@ function writeWord(writer: ByteWriter, word: Uint8Array): void {
   writer.raw(word);
 }
 
-const writeWords = (writer: ByteWriter, words: Words): void => writeList(writer, words, writeWord);
+export const writeWords = (writer: ByteWriter, words: Words): void => writeList(writer, words, writeWord);
 
-function writeStep(writer: ByteWriter, step: Step): void {
-  writer.u8(ENTRY[step.kind]);
-  if (step.kind === 'command') writeWords(writer, step.words);
+function writeStep(writer: ByteWriter, step: Step | Encoded): void {
+  if (step.kind !== 'encoded') writer.u8(ENTRY[step.kind]);
+  if (step.kind === 'encoded') writer.raw(step.bytes);
+  else if (step.kind === 'command') writeWords(writer, step.words);
   else if (step.kind === 'transaction') writeList(writer, step.commands, writeWords);
   else writeWord(writer, Buffer.from(step.reply, 'latin1'));
 }
 
-export function encodeStep(step: Step): Buffer {
+export function encodeStep(step: Step | Encoded): Buffer {
   const bytes = Buffer.allocUnsafe(sizeOfStep(step));
   writeStep(new ByteWriter(bytes), step);
   return bytes;
@@ -88,7 +93,14 @@ export const encodeCommand = (words: Words): Buffer => encodeStep({ kind: 'comma
 
 export const encodeTransaction = (commands: readonly Words[]): Buffer => encodeStep({ kind: 'transaction', commands });
 
-export function encodePipeline(steps: readonly Step[]): Uint8Array {
+/** `commands` is what `writeWords` has written for each of the `count` commands. */
+export function transactionOf(count: number, commands: Uint8Array): Encoded {
+  const bytes = Buffer.alloc(5 + commands.length, ENTRY.transaction);
+  bytes.set(commands, bytes.writeUInt32LE(count, 1));
+  return { kind: 'encoded', bytes };
+}
+
+export function encodePipeline(steps: readonly (Step | Encoded)[]): Uint8Array {
   const writer = new ByteWriter(1 + sizeOfList(steps, sizeOfStep));
   writer.u8(ENTRY.pipeline);
   writeList(writer, steps, writeStep);

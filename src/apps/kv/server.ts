@@ -27,6 +27,7 @@ const MAX_TASKS = 1024;
 const MAX_BYTES = 512 * 1024;
 /** Other work gets a turn when so much of a client is parsed. Blank lines, for example, take time but make no task. */
 const TURN_BYTES = 128 * 1024;
+const MAX_PINNED_RATIO = 8;
 /** After the end of its input, a client is taken for gone if a write is not answered in this time. */
 const LEFT_MILLIS = 1000;
 
@@ -158,7 +159,9 @@ class Connection {
     while (this.#unparsed.length > 0 && !this.#isFull && this.#turnBytes < TURN_BYTES) {
       const chunk = this.#unparsed.shift()!;
       this.#turnBytes += chunk.length;
+      const [first, bytesBefore] = [this.#waiting.length, this.#waitingBytes];
       this.#interpret(chunk);
+      this.#detach(first, MAX_PINNED_RATIO * (this.#waitingBytes - bytesBefore));
     }
     if (this.#hasEnded) this.#unparsed.length = 0;
     this.#wake();
@@ -179,6 +182,15 @@ class Connection {
       if (!(error instanceof ProtocolError)) throw error;
       this.#enqueue(known(resp.error(`ERR Protocol error: ${error.message}`)));
       this.#hasEnded = true;
+    }
+  }
+
+  /** A word keeps alive all that came with it. From the task `first` on, this copies words that pin more than `maxBytes`. */
+  #detach(first: number, maxBytes: number): void {
+    for (let at = first; at < this.#waiting.length; at++) {
+      const task = this.#waiting[at]!;
+      if (task.kind === 'command' && task.words.some(({ buffer }) => buffer.byteLength > maxBytes))
+        this.#waiting[at] = { ...task, words: task.words.map((word) => new Uint8Array(word)) };
     }
   }
 

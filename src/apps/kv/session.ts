@@ -1,21 +1,22 @@
 /** Turns the requests of one Redis client into steps for the store, and answers those that need no data. */
 
 import type { WorkerStatus } from '../../service.ts';
-import { MAX_ENTRY_BYTES } from '../../service.ts';
+import { ByteWriter, MAX_ENTRY_BYTES } from '../../service.ts';
 import * as resp from '../resp/encode.ts';
 import { type Request, TooLarge } from '../resp/request-parser.ts';
-import { type Step, sizeOfStep, sizeOfWords } from './format.ts';
+import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
 /** A request that waits for its turn. */
-export type Task = Step & {
+export type Task = (Step | Encoded) & {
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
   /** The version of the Redis protocol from this reply on. */
   readonly protocol?: 2 | 3;
 };
 
 interface Transaction {
-  readonly commands: (readonly Buffer[])[];
+  readonly commands: ByteWriter;
+  count: number;
   /** Size of its log entry. */
   bytes: number;
   effect: 'grows' | 'shrinks';
@@ -51,7 +52,8 @@ export class Session {
     if (bytes > MAX_ENTRY_BYTES)
       return this.#refuse(resp.error(`ERR this takes ${bytes} bytes in the log, the bound is ${MAX_ENTRY_BYTES}`));
     if (transaction === null) return { kind: 'command', words: request, effect: command.effect };
-    transaction.commands.push(request);
+    writeWords(transaction.commands, request);
+    transaction.count++;
     transaction.bytes = bytes;
     if (command.effect === 'grows') transaction.effect = 'grows';
     return known(resp.status('QUEUED'));
@@ -93,17 +95,17 @@ export class Session {
   #begin(): Task {
     if (this.#transaction !== null) return known(resp.error('ERR MULTI calls can not be nested'));
     const bytes = sizeOfStep({ kind: 'transaction', commands: [] });
-    this.#transaction = { commands: [], bytes, effect: 'shrinks', isBroken: false };
+    this.#transaction = { commands: new ByteWriter(64), count: 0, bytes, effect: 'shrinks', isBroken: false };
     return known(resp.OK);
   }
 
   #finish(name: 'EXEC' | 'DISCARD'): Task {
     if (this.#transaction === null) return known(resp.error(`ERR ${name} without MULTI`));
-    const { commands, effect, isBroken } = this.#transaction;
+    const { commands, count, effect, isBroken } = this.#transaction;
     this.#transaction = null;
     if (name === 'DISCARD') return known(resp.OK);
     if (isBroken) return known(resp.error('EXECABORT Transaction discarded because of previous errors.'));
-    return { kind: 'transaction', commands, effect };
+    return { ...transactionOf(count, commands.written()), effect };
   }
 
   #hello(version: string | undefined, option: string | undefined): Task {

@@ -4,6 +4,8 @@ import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { createClient } from '@redis/client';
 import { type RespServer, type RespServerOptions, startRespServer } from '../../../src/apps/kv/server.ts';
 import { Session } from '../../../src/apps/kv/session.ts';
@@ -366,6 +368,37 @@ test('C05 a flood of requests that need no data leaves turns to others, and is a
   assert.equal((await replies).split('# Replication').length, 5001);
   assert.ok(maxRequests <= 2048, `${maxRequests} requests in one turn`);
   assert.ok(status.mock.callCount() <= turns);
+});
+
+test('N05 commands that wait, in a transaction or for the log, keep nothing alive that came with them', async (context) => {
+  setFlagsFromString('--expose-gc');
+  const collect: () => void = runInNewContext('gc');
+  const usedBytes = (): number => {
+    for (let round = 0; round < 2; round++) collect(); // the second one waits until the first has freed its buffers
+    return process.memoryUsage().arrayBuffers + process.memoryUsage().heapUsed;
+  };
+  const padded = Buffer.from(`${request('DBSIZE')}${' '.repeat(65_000)}\r\n`.repeat(300));
+  const tiny = Buffer.from(request('DEL', ...Array<string>(1000).fill('')).repeat(200));
+  const { interpret } = Session.prototype; // not mocked, since a mock keeps its arguments
+  context.after(() => (Session.prototype.interpret = interpret));
+  for (const parts of [['MULTI\r\n', padded], ['MULTI\r\n', tiny], [padded]]) {
+    const { server, log } = await start();
+    let answer = (): void => {};
+    const answered = new Promise<void>((resolve) => (answer = resolve));
+    log.read = (query) => answered.then(() => OrderedLog.prototype.read.call(log, query));
+    const socket = await open(server);
+    const before = usedBytes();
+    for (const part of parts) socket.write(part);
+    socket.resume().write('QUIT\r\n');
+    const grownBytes = await new Promise<number>((resolve) => {
+      Session.prototype.interpret = function (words) {
+        if (String(words) === 'QUIT') resolve(usedBytes() - before);
+        return interpret.call(this, words);
+      };
+    });
+    answer();
+    assert.ok(grownBytes < 8_000_000, `${grownBytes} bytes`);
+  }
 });
 
 test('N12 more connections than the cap are refused with an error', async () => {
