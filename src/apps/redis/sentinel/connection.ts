@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { splitAddress } from '../../../hosting.ts';
+import { systemClock } from '../../../service.ts';
 import * as resp from '../../resp/encode.ts';
 import { matchesGlob } from '../../resp/glob.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
@@ -39,7 +40,11 @@ export class SentinelConnection {
     const parser = new RequestParser(() => true);
     for await (const chunk of this.#socket as AsyncIterable<Buffer>) {
       const requests: Request[] = [];
-      parser.push(chunk, (request) => requests.push(request));
+      parser.push(
+        chunk,
+        (request) => requests.push(request),
+        () => requests.length > MAX_WAITING,
+      );
       if (requests.length > MAX_WAITING || this.#socket.writableNeedDrain) throw new ProtocolError('too many requests');
       for (const request of requests) {
         const words = request instanceof TooLarge ? [] : request.map((word) => word.toString('latin1'));
@@ -48,6 +53,7 @@ export class SentinelConnection {
         if (words[0]?.toLowerCase() === 'quit') return;
         this.#announceLeader(); // it may have changed between the client's question and its subscription
       }
+      await new Promise<void>((resolve) => systemClock.soon(resolve)); // blank lines take time, but wait for nothing
     }
   }
 
