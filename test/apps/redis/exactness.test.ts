@@ -77,3 +77,10 @@ test('an inexact value is followed if it is renamed just before it is repaired, 
   see('COPY new other');
   assert.deepEqual(keys.differing, ['ranking']);
 });
+
+test('values that pose as requests cause fewer guesses than they have bytes', (context) => {
+  const requests = Buffer.from('$21\r\n*999\r\n$10\r\nxreadgroup\r\n$7\r\nstreams\r\n'.repeat(600));
+  const guesses = context.mock.method(JSON, 'stringify').mock;
+  new ConsumerWatch().watch()(requests);
+  assert.ok(guesses.callCount() > 0 && guesses.callCount() < requests.length, `${guesses.callCount()} guesses`);
+});

@@ -82,7 +82,11 @@ export class ConsumerWatch {
     return (requests) => {
       const text = rest + requests.toString('latin1');
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
+      // Only values that pose as requests can declare more words. Each would have the same words read again.
+      let wordsLeft = OVERLAP + text.length / 4;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
+        if (Number(match[1]) > wordsLeft) continue;
+        wordsLeft -= Number(match[1]);
         const words = wordsAt(text, REQUEST.lastIndex, Number(match[1]) - 1);
         if (words === null) rest = text.slice(-OVERLAP);
         else if (match[2]?.toLowerCase() === 'select') database = words[0] ?? database;
