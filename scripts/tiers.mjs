@@ -83,7 +83,6 @@ const FILES = {
     'tools/bench/cost',
     'tools/bench/etcd',
     'tools/bench/run-report',
-    'tools/stress/running-cluster',
     'tools/stress/stress',
     'transcripts/mutants',
   ],

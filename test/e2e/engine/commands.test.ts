@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../../src/node/client/client.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { runCommand, scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { operate } from '../../cli/program.ts';
 import { withCluster } from '../../harness/cluster.ts';
@@ -14,6 +14,7 @@ import { assertRefused } from '../refusals.ts';
 import {
   askOwnServer,
   NEEDS_REDIS,
+  portOf,
   REDIS_SERVER,
   roles,
   SOURCES,
@@ -181,3 +182,70 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
     });
   }),
 );
+
+// An entry of the log that ends every Redis server which is fed with it.
+
+/** Only the leader's server learns that the string is gone, so no other one can execute the `RPUSH`. */
+const HALF_HIDDEN = `redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'name')
+redis.set_repl(redis.REPL_ALL) return redis.call('RPUSH', 'name', 'ann')`;
+
+test(
+  'M06: the worker stops before such an entry, and goes on in the right database when it is skipped',
+  NEEDS_REDIS,
+  () => {
+    const engine = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'strict.conf')];
+    return withCluster({ workers: 1, workerFlags: engine }, async (cluster) => {
+      const { id, redis } = await cluster.leader();
+      const client = await RedisClient.connect(redis);
+      await client.call('SELECT', '3');
+      await client.call('SET', 'name', 'text');
+      await client.call('SELECT', '0');
+      await client.call('SET', 'before', 'yes');
+      await client.call('SELECT', '3');
+      assert.equal(await client.call('EVAL', HALF_HIDDEN, '0'), 1);
+      await client.call('SET', 'after', 'yes');
+      process.kill(serverOf(cluster, id)!, 'SIGKILL');
+      const index = await until('the worker to stop', async () => {
+        const status = await cluster.workerStatus(id);
+        return status?.role === 'leader' ? /skip --index (\d+)/.exec(status.notReady ?? '')?.[1] : undefined;
+      });
+      await operate(cluster, 'skip', '--index', index);
+      const again = await RedisClient.connect(redis);
+      assert.equal(await again.call('GET', 'before'), 'yes');
+      await again.call('SELECT', '3');
+      assert.deepEqual(await again.call('MGET', 'name', 'after'), ['text', 'yes']);
+    });
+  },
+);
+
+// A benchmark may load a cluster that runs Redis. The servers see nothing of it, and their clients are still served.
+
+const WRITES = 20;
+
+test('synthetic load that takes every place for a batch holds up no write for good', NEEDS_REDIS, async (context) => {
+  const workerFlags = [
+    '--max-batches-in-flight',
+    '1',
+    '--max-batch-bytes',
+    '4096',
+    '--election-timeout-millis',
+    '3000',
+  ];
+  await withCluster(withEngine({ scribes: 1, workerFlags }), async (cluster) => {
+    const { leader } = await roles(cluster);
+    const client = await Client.connect({ workers: [leader.address], responseTimeoutMillis: 60_000 });
+    context.after(() => client.close());
+    const fill = (): Promise<unknown> =>
+      client.proposeSyntheticBatch([Buffer.alloc(4096)], { deadlineMillis: 600_000 });
+    await fill();
+    let isOver = false;
+    const loads = Array.from({ length: 8 }, async () => {
+      while (!isOver) await fill();
+    });
+    const { stdout } = await runCommand('redis-cli', '-p', portOf(leader.redis), '-r', `${WRITES}`, 'incr', 'sales');
+    isOver = true;
+    await Promise.all(loads);
+    assert.equal(stdout.trim().split('\n').at(-1), `${WRITES}`);
+    await sameState(cluster);
+  });
+});
