@@ -9,15 +9,7 @@ export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps
 export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
 export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
 export type { Clock } from './base/clock.ts';
-export {
-  ERRORS,
-  type ErrorCode,
-  type ErrorEntry,
-  type InputIssue,
-  isScriptoriumError,
-  type Outcome,
-  ScriptoriumError,
-} from './base/errors.ts';
+export * from './base/errors.ts';
 export type { Logger } from './base/log.ts';
 export type { MissingEntry, Role } from './core/effects.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';

@@ -15,16 +15,14 @@ export type {
   RecoveryReport,
   Repaired,
 } from './base/addon/values.ts';
-export {
-  ERRORS,
-  type ErrorCode,
-  type ErrorEntry,
-  isScriptoriumError,
-  type Outcome,
-  ScriptoriumError,
-} from './base/errors.ts';
+export * from './base/errors.ts';
 export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
-export { type InspectReport, inspectDirectory } from './storage/journal-inspect.ts';
-export { planRepair, type RepairPlan, repairDirectory } from './storage/journal-repair.ts';
+export {
+  type InspectReport,
+  inspectDirectory,
+  planRepair,
+  type RepairPlan,
+  repairDirectory,
+} from './storage/journal-tools.ts';
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
 export type { AppendOptions, FollowOptions, LogEntry, ReadOptions, Sublog } from './storage/sublog.ts';

@@ -21,12 +21,5 @@ export type { Cursor, CursorMove } from './apps/logs/format/operations.ts';
 export type { LogRecord, LogStatus } from './apps/logs/format/queries.ts';
 export type { Retention } from './apps/logs/format/tiers.ts';
 export { NAMED_LOGS } from './apps/logs/module.ts';
-export {
-  ERRORS,
-  type ErrorCode,
-  type ErrorEntry,
-  isScriptoriumError,
-  type Outcome,
-  ScriptoriumError,
-} from './base/errors.ts';
+export * from './base/errors.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';

@@ -18,7 +18,7 @@ import type {
 } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
 
-export { type InspectReport, inspectDirectory } from './journal-inspect.ts';
+export { type InspectReport, inspectDirectory } from './journal-tools.ts';
 
 export type * from './journal-types.ts';
 

@@ -7,7 +7,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
-import type { DiskProbe } from '../../storage/disk-probe.ts';
+import type { DiskProbe } from '../../storage/journal-tools.ts';
 import { type ClientReply, type ClientRequest, encodeReply, type Settings } from '../../wire/client-protocol.ts';
 import { isAboutObjects, isAboutPacks } from '../../wire/object-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';

@@ -3,8 +3,8 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { freeBytes } from '../../storage/device.ts';
-import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
+import { type DiskProbe, probeDisk } from '../../storage/journal-tools.ts';
 
 const FOLDER = 'probe-disk';
 const WRITES = 20;

@@ -197,8 +197,8 @@ export class ScribeNode {
     let packs: PackKeeper | null = null;
     let packRepair: PackRepair | null = null;
     const mendSoon = (): void => {
-      objectRepair?.soon();
-      packRepair?.soon();
+      objectRepair?.rounds.soon();
+      packRepair?.rounds.soon();
     };
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
@@ -223,7 +223,7 @@ export class ScribeNode {
           log.error({ ...range }, 'a bundle or snapshot is damaged on this disk; it is asked of the other scribes');
           metrics.history.note('fault', { detail: 'an object is damaged on its disk' });
           objects?.damaged();
-          objectRepair?.soon();
+          objectRepair?.rounds.soon();
           return;
         }
         log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
@@ -247,7 +247,7 @@ export class ScribeNode {
         log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
         metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
-        objectRepair?.stop();
+        objectRepair?.rounds.stop();
         packRepair?.stop();
         objects?.fail(error);
         fail(error);
@@ -300,7 +300,7 @@ export class ScribeNode {
             if (driver !== null) metrics.heard(driver.core);
             packs?.heardLog();
             if (message.kind === 'read') holds.reads(from, message.prev.index);
-            if (message.kind === 'readReply' && message.outcome === 'gone') objectRepair?.soon();
+            if (message.kind === 'readReply' && message.outcome === 'gone') objectRepair?.rounds.soon();
             if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
@@ -308,8 +308,8 @@ export class ScribeNode {
             openClientConnection(
               link,
               {
-                objects: new ObjectService(uploads, () => objectRepair?.soon(), holds),
-                packs: new PackService(keeper, () => packRepair?.soon(), archive.hear),
+                objects: new ObjectService(uploads, () => objectRepair?.rounds.soon(), holds),
+                packs: new PackService(keeper, () => packRepair?.rounds.soon(), archive.hear),
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
                 probeDisk: () => prober.probe(),
@@ -434,7 +434,7 @@ export class ScribeNode {
       log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
       return node;
     } catch (error) {
-      objectRepair?.stop();
+      objectRepair?.rounds.stop();
       packRepair?.stop();
       driver?.stop();
       await begun?.close();
@@ -507,7 +507,7 @@ export class ScribeNode {
    */
   async stop(): Promise<void> {
     this.#search.stop();
-    this.#objectRepair.stop();
+    this.#objectRepair.rounds.stop();
     this.#packRepair.stop();
     this.metrics.stop();
     this.#driver.stop();

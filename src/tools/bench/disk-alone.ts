@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
+import { type DiskProbe, probeDisk } from '../../storage/journal-tools.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import type { Latencies } from '../load/latencies.ts';
 

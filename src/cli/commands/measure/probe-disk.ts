@@ -1,5 +1,5 @@
 /** `probe-disk`: measures how fast a disk is in each write mode. The results help to choose the write options. */
-import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
+import { type DiskProbe, probeDisk } from '../../../storage/journal-tools.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';

@@ -5,7 +5,7 @@ import {
   planRepair,
   type RepairPlan,
   repairDirectory,
-} from '../../../storage/journal-repair.ts';
+} from '../../../storage/journal-tools.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';

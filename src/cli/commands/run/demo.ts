@@ -2,7 +2,7 @@
 
 import { describeTransport } from '../../../net/links/links.ts';
 import { scribeStatus } from '../../../net/rpc/status-queries.ts';
-import { probeDisk } from '../../../storage/disk-probe.ts';
+import { probeDisk } from '../../../storage/journal-tools.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
 import { aloneIn, type DiskAlone } from '../../../tools/bench/disk-alone.ts';

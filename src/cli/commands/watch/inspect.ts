@@ -1,5 +1,5 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
-import { type InspectReport, inspectDirectory } from '../../../storage/journal-inspect.ts';
+import { type InspectReport, inspectDirectory } from '../../../storage/journal-tools.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, integer } from '../../options/options.ts';

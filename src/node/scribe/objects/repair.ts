@@ -1,42 +1,23 @@
-/**
- * Fetches the objects that a scribe lacks, and repairs damaged blocks, from the other scribes. It needs no leader. It works in
- * rounds, one at a time: soon after a sign that something is missing, and now and then because such a sign can be lost.
- */
-import { pause, systemClock } from '../../../base/clock.ts';
+/** Fetches the objects that a scribe lacks, and repairs damaged blocks, from the other scribes. It needs no leader. */
+import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
 import { listObjects, type ObjectHolder, ObjectReader } from '../../../net/rpc/objects.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
-import type { Access } from '../../../net/security.ts';
 import type { IncompleteObject, ObjectsStatus } from '../../../net/status/status.ts';
 import type { StoredObject } from '../../../storage/objects/stored-objects.ts';
 import type { ListedObject } from '../../../wire/object-protocol.ts';
 import { type ObjectId, type Proof, partsOf } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
+import { type RepairOptions, RepairRounds } from '../repair-rounds.ts';
 import { ObjectService } from './service.ts';
 import type { UploadValidation } from './upload-validation.ts';
 
-/** The peers may need a moment to make durable what this scribe has missed. */
-const SOON_MILLIS = 200;
-/** The pause after a round doubles up to this. */
-const MAX_PAUSE_MILLIS = 10_000;
-/** After a failed round, the next one waits as long as it took, within these bounds. A full disk stays full for a while. */
-const MIN_RETRY_MILLIS = 1000;
-const MAX_RETRY_MILLIS = 60_000;
-/** Leaves most of a disk and of a gigabit link to the log. */
-const BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 /** So that a status stays small. */
 const MAX_LISTED = 16;
 const UNKNOWN: IncompleteObject = { id: '', kind: 'snapshot', index: null, blocks: 1 };
 
-export interface ObjectRepairOptions {
-  readonly access: Access;
+export interface ObjectRepairOptions extends RepairOptions {
   readonly uploads: UploadValidation;
-  readonly log: Logger;
-  /** Addresses of the other scribes; null while this disk may store nothing. */
-  peers(): readonly string[] | null;
-  /** So many of them, with this scribe if it votes, include one of each quorum. */
-  enough(): number;
   /** Index after which the log starts. */
   logStart(): number;
   /** Index of the last entry in the log. */
@@ -44,31 +25,19 @@ export interface ObjectRepairOptions {
 }
 
 export class ObjectRepair {
+  readonly rounds: RepairRounds;
   readonly #options: ObjectRepairOptions;
-  readonly #stopping = new AbortController();
   /** This scribe's own disk, as one more source of blocks. */
   readonly #self: ObjectHolder;
   readonly #missing = new Map<ObjectId, IncompleteObject>();
   #repairedBlocks = 0;
-  #lastError: string | null = null;
-  #pauseMillis = SOON_MILLIS;
-  #retryAt = 0;
   #hasBundles = false;
-  #cancel = (): void => {};
-  #isMending = false;
 
   constructor(options: ObjectRepairOptions) {
     const service = new ObjectService(options.uploads, () => {});
     this.#options = options;
     this.#self = { address: 'this disk', call: (call) => service.call(call) };
-    this.#later();
-  }
-
-  /** Call this when an object may be missing or damaged. */
-  soon(): void {
-    if (this.#pauseMillis === SOON_MILLIS) return;
-    this.#pauseMillis = SOON_MILLIS;
-    if (!this.#isMending) this.#later();
+    this.rounds = new RepairRounds('an object', options.log, () => this.#mend());
   }
 
   /** True once this scribe has had all bundles of which its peers have a good copy. */
@@ -91,39 +60,16 @@ export class ObjectRepair {
       damaged: damaged.slice(0, MAX_LISTED),
       missing: [...this.#missing.values()].filter(({ id }) => store.find(id) === undefined).slice(0, MAX_LISTED),
       repairedBlocks: this.#repairedBlocks,
-      lastError: this.#lastError,
+      lastError: this.rounds.lastError,
     };
   }
 
-  /** A round that waits for the disk ends when the journal is closed. */
-  stop(): void {
-    this.#stopping.abort();
-    this.#cancel();
-  }
-
-  #later(): void {
-    this.#cancel();
-    if (this.#stopping.signal.aborted) return;
-    this.#cancel = systemClock.setTimer(Math.max(this.#pauseMillis, this.#retryAt - systemClock.now()), async () => {
-      const since = systemClock.now();
-      this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
-      this.#isMending = true;
-      const errors = await this.#mend().catch((error: unknown) => [error]);
-      this.#isMending = false;
-      const now = systemClock.now();
-      if (errors.length > 0) this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-      this.#tell(errors);
-      this.#later();
-    });
-  }
-
-  /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
   async #mend(): Promise<readonly unknown[]> {
     const { access, uploads, peers, enough } = this.#options;
     const { store } = uploads;
     const addresses = peers();
     if (addresses === null) return [];
-    return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
+    return await withPeers(access, addresses, this.rounds.signal, async (links) => {
       const errors: unknown[] = [];
       const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
       // A peer that does not answer is no error here: its own status tells that.
@@ -181,7 +127,7 @@ export class ObjectRepair {
         const missing = this.#missing.get(id);
         if (missing !== undefined)
           this.#missing.set(id, { ...missing, blocks: descriptor.blocks - upload.sums.blocks });
-        since = await this.#throttle(since, covers > this.#options.tail() ? 0 : block.length);
+        since = await this.rounds.throttle(since, covers > this.#options.tail() ? 0 : block.length);
       }
       await uploads.complete(upload, { descriptor, proof });
     } finally {
@@ -207,27 +153,11 @@ export class ObjectRepair {
       await uploads.repair(id, part, bytes);
       this.#repairedBlocks++;
       log.info({ id, kind: descriptor.kind, block: part }, 'a damaged block was repaired from another scribe');
-      await this.#throttle(since, bytes.length);
+      await this.rounds.throttle(since, bytes.length);
     }
     if (errors.length > 0) throw errors[0];
     // No peer has the same labels, so these are mended by writing the object anew.
     if (damage.some((entry) => entry >= partsOf(descriptor))) await this.#fetch(holders, id, object.proof);
-  }
-
-  /** Waits until `bytes` are within the rate. Returns the time from which the next bytes count. */
-  async #throttle(since: number, bytes: number): Promise<number> {
-    const early = since + bytes / BYTES_PER_MILLI - systemClock.now();
-    if (early >= 1) await pause(early);
-    this.#stopping.signal.throwIfAborted();
-    return systemClock.now();
-  }
-
-  #tell(errors: readonly unknown[]): void {
-    const [error] = errors;
-    const message = error === undefined ? null : error instanceof Error ? error.message : String(error);
-    if (message !== null && this.#lastError === null && !this.#stopping.signal.aborted)
-      this.#options.log.warn({ error: message }, 'an object could not be fetched or repaired; this is tried again');
-    this.#lastError = message;
   }
 }
 

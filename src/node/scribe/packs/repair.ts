@@ -2,9 +2,8 @@
  * Fetches the packs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
  * and then, to find damage before the last good copy has some too. It needs no leader.
  */
-import { pause, systemClock } from '../../../base/clock.ts';
+import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
 import {
   type FoundPack,
   findPacks,
@@ -15,60 +14,41 @@ import {
   salvagePack,
 } from '../../../net/rpc/packs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
-import type { Access } from '../../../net/security.ts';
 import type { PacksStatus } from '../../../net/status/status.ts';
 import type { Piece } from '../../../wire/packs/pack.ts';
+import { type RepairOptions, RepairRounds } from '../repair-rounds.ts';
 import type { PackKeeper } from './keeper.ts';
 
-/** The peers may need a moment to make durable what this scribe has missed. The pause then doubles after each round. */
-const SOON_MILLIS = 200;
-const MAX_PAUSE_MILLIS = 10_000;
-/** After a failed round. A full disk stays full for a while. */
-const RETRY_MILLIS = 2000;
-/** Leaves most of a disk and of a gigabit link to the log. */
-const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 const SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 
-export interface PackRepairOptions {
-  readonly access: Access;
+export interface PackRepairOptions extends RepairOptions {
   readonly keeper: PackKeeper;
-  readonly log: Logger;
-  /** Addresses of the other scribes; null while this disk may store nothing. */
-  peers(): readonly string[] | null;
-  /** So many of them, with this scribe if it votes, include one of each quorum. */
-  enough(): number;
   /** A scribe that is to become a voter is not throttled, or it might never catch up with the writers. */
   isJoining(): boolean;
 }
 
 export class PackRepair {
+  readonly rounds: RepairRounds;
   readonly #options: PackRepairOptions;
-  readonly #stopping = new AbortController();
   #missing: readonly number[] = [];
   #repaired = 0;
-  #lastError: string | null = null;
   #hasCaughtUp = false;
-  #pauseMillis = SOON_MILLIS;
-  #isMending = false;
-  #cancelRound = (): void => {};
   #cancelScrub = (): void => {};
 
   constructor(options: PackRepairOptions) {
     this.#options = options;
     options.keeper.files.onDamage = (id, why) => {
       options.log.error({ id, why }, 'a pack is damaged on this disk; it is asked of the other scribes');
-      this.soon();
+      this.rounds.soon();
     };
-    this.#later();
+    this.rounds = new RepairRounds('a pack', options.log, async (isUrged) => {
+      const { keeper, isJoining } = options;
+      // A cluster without packs is not asked again until there is a sign of one.
+      if (this.#hasCaughtUp && !isUrged && keeper.catalog.index === 0 && keeper.files.count === 0) return [];
+      return await this.#mend().finally(() => isJoining() && this.rounds.soon());
+    });
     void this.#scrub();
-  }
-
-  /** Call this when a pack may be missing or damaged. */
-  soon(): void {
-    if (this.#pauseMillis === SOON_MILLIS) return;
-    this.#pauseMillis = SOON_MILLIS;
-    if (!this.#isMending) this.#later();
   }
 
   /** True if the last round has left this scribe with all that its peers had, and was too short for them to get much more. */
@@ -87,44 +67,21 @@ export class PackRepair {
       damaged: all.filter(({ isDamaged }) => isDamaged).length,
       repaired: this.#repaired,
       isFull: keeper.isFull,
-      lastError: this.#lastError,
+      lastError: this.rounds.lastError,
     };
   }
 
   stop(): void {
-    this.#stopping.abort(new ScriptoriumError('CLOSED', 'this scribe is stopping'));
-    this.#cancelRound();
+    this.rounds.stop();
     this.#cancelScrub();
   }
 
-  #later(): void {
-    this.#cancelRound();
-    if (this.#stopping.signal.aborted) return;
-    const { keeper, isJoining, log } = this.#options;
-    const millis = Math.max(this.#pauseMillis, this.#lastError === null ? 0 : RETRY_MILLIS);
-    this.#cancelRound = systemClock.setTimer(millis, async () => {
-      // A cluster without packs is not asked again until there is a sign of one.
-      const hasSign = this.#pauseMillis === SOON_MILLIS || keeper.catalog.index > 0 || keeper.files.count > 0;
-      this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
-      if (this.#hasCaughtUp && !hasSign) return this.#later();
-      this.#isMending = true;
-      const [error] = await this.#mend().catch((error: Error) => [error]);
-      this.#isMending = false;
-      if (error !== undefined && this.#lastError === null && !this.#stopping.signal.aborted)
-        log.warn({ error: error.message }, 'a pack could not be fetched or repaired; this is tried again');
-      this.#lastError = error?.message ?? null;
-      if (isJoining()) this.#pauseMillis = SOON_MILLIS;
-      this.#later();
-    });
-  }
-
-  /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
   async #mend(): Promise<readonly Error[]> {
     const { access, keeper, peers, enough } = this.#options;
     const { files } = keeper;
     const addresses = peers();
     if (addresses === null) return [];
-    return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
+    return await withPeers(access, addresses, this.rounds.signal, async (links) => {
       const { answers } = await listPacks(links, enough());
       keeper.hear(newestCatalog(answers));
       const { found, lost } = findPacks(answers, keeper.catalog);
@@ -143,7 +100,7 @@ export class PackRepair {
       const absent = wanted.filter(({ id }) => isAbsent(id)).length;
       this.#hasCaughtUp &&= absent <= 1;
       for (const pack of wanted) {
-        this.#stopping.signal.throwIfAborted();
+        this.rounds.signal.throwIfAborted();
         if (isWanted(pack.id)) await this.#fetch(pack).catch((error: Error) => errors.push(error));
       }
       // A pack that its holders no longer have was deleted meanwhile.
@@ -176,16 +133,10 @@ export class PackRepair {
   async *#throttled(pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {
     let since = systemClock.now();
     for await (const piece of pieces) {
-      if (!this.#options.isJoining()) await this.#throttle(since, piece.data.length / FETCH_BYTES_PER_MILLI);
+      if (!this.#options.isJoining()) await this.rounds.throttle(since, piece.data.length);
       since = systemClock.now();
       yield piece;
     }
-  }
-
-  async #throttle(since: number, millis: number): Promise<void> {
-    const early = since + millis - systemClock.now();
-    if (early >= 1) await pause(early);
-    this.#stopping.signal.throwIfAborted();
   }
 
   /** Begins at another pack each time, so that a scribe which is often restarted still reads them all. */
@@ -196,9 +147,9 @@ export class PackRepair {
     for (const { id } of [...all.slice(first), ...all.slice(0, first)]) {
       // Damage is reported through `onDamage`.
       await files
-        .verify(id, (bytes) => this.#throttle(systemClock.now(), bytes / SCRUB_BYTES_PER_MILLI))
+        .verify(id, async (bytes) => void (await this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI)))
         .catch(() => {});
-      if (this.#stopping.signal.aborted) return;
+      if (this.rounds.signal.aborted) return;
     }
     this.#cancelScrub = systemClock.setTimer(SCRUB_PAUSE_MILLIS, () => void this.#scrub());
   }

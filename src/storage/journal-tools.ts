@@ -1,0 +1,95 @@
+/** Inspects and repairs the journal directory of a stopped process, and probes disks. The log is cut off only if the caller asks for the cut. */
+
+import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
+import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
+import type { ScriptoriumError } from '../base/errors.ts';
+import { promising, toScriptoriumError } from './journal-errors.ts';
+import type {
+  DamagedRange,
+  InspectedBlock,
+  InspectedLog,
+  InspectedSegment,
+  JournalIdentity,
+  RecoveryReport,
+} from './journal-types.ts';
+import { afterLateWrites } from './late-writes.ts';
+import { makeScratchDirectory } from './scratch-directory.ts';
+
+/** What a directory holds, and whether it can be opened. */
+export interface InspectReport {
+  /** Identity of the journal, or null if the directory is not a journal. */
+  readonly identity: JournalIdentity | null;
+  /** Segment files with a readable header, sorted by segment number. */
+  readonly segments: readonly InspectedSegment[];
+  /** What each log holds, by number. The list is empty if the directory cannot be opened. */
+  readonly logs: readonly InspectedLog[];
+  /** The newest valid blocks on disk, oldest first, at most `maxBlocks`. One block holds one group commit. */
+  readonly blocks: readonly InspectedBlock[];
+  /** What recovery of the journal found. If recovery failed, the report covers only the part before the failure. */
+  readonly report: RecoveryReport;
+  /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
+  readonly damage: readonly DamagedRange[];
+  readonly verdict: 'clean' | 'torn' | 'refused';
+  /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */
+  readonly failure: { readonly error: ScriptoriumError; readonly file?: string; readonly offset?: number } | null;
+}
+
+/**
+ * Inspects the directory of a closed `DurableLog` or a stopped scribe, and lists its newest `maxBlocks` blocks. Writes
+ * nothing and takes no lock, so in an open directory, a write in progress looks like damage.
+ * @example const { verdict, failure } = await inspectDirectory('./orders');
+ * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
+ */
+export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
+  return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
+}
+
+function toReport({ failure, ...found }: NativeInspection): InspectReport {
+  if (failure === null) return { ...found, verdict: found.report.tail, failure: null };
+  const { file, offset } = failure;
+  const error = toScriptoriumError(failure) as ScriptoriumError;
+  const place = file === undefined || offset === undefined ? {} : { file, offset };
+  return { ...found, verdict: 'refused', failure: { error, ...place } };
+}
+
+export type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
+
+/** What a repair would do to a directory. */
+export interface RepairPlan extends InspectReport {
+  /** Segment files with a damaged header. Each file has two copies of its header, so a repair uses the good copy. */
+  readonly headers: readonly string[];
+  /** Where to cut off the log so that the directory can be opened. Null if a cut is not needed or would not help. */
+  readonly cut: Cut | null;
+}
+
+/**
+ * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
+ * @example const { cut } = await planRepair('./orders');
+ * @throws BAD_OPTION, NOT_FORMATTED. Damage is not thrown: it is the plan's `failure`.
+ */
+export function planRepair(directory: string): Promise<RepairPlan> {
+  return promising(async () => {
+    const { headers, cut, ...found } = await addon().planRepair(directory);
+    return { ...toReport(found), headers, cut };
+  });
+}
+
+/**
+ * Restores damaged segment headers. If `cut` is not null, also removes the log data after it, which may include
+ * acknowledged entries and votes: see `loses` in the plan first. The removed data is kept in files named
+ * `….log.corrupt`.
+ * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
+ * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR.
+ */
+export function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+  return promising(() => afterLateWrites(() => addon().repair(directory, cut)));
+}
+
+/** Each row is the result of one speed test: `inFlight` parallel writes of `bytes` bytes. `failure`: why it failed. */
+export type DiskProbe = NativeDiskProbe;
+
+/** Tests the disk of directory `parent`: 10 to 100,000 `writes` per test. Errors: BAD_OPTION, READ_ONLY, NO_SPACE. */
+export async function probeDisk(parent: string, writes = 500): Promise<DiskProbe> {
+  await using directory = await makeScratchDirectory(parent, 'probe-disk');
+  return await promising(() => addon().probeDisk(directory.path, writes));
+}
