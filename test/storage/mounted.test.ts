@@ -118,16 +118,9 @@ test('S27: a log on a full disk rejects appends as not executed, and goes on whe
   const log = await DurableLog.open({ ...options, onSpace: changes.told });
   const entry = new Uint8Array(MEBIBYTE / 2);
   let last = 0;
-  const refusal = await (async () => {
-    for (;;) {
-      try {
-        last = await log.append(entry);
-      } catch (error) {
-        return error;
-      }
-    }
-  })();
-  assertNoSpace(refusal);
+  await assert.rejects(async () => {
+    for (;;) last = await log.append(entry);
+  }, noSpace);
   assert.equal(log.lastIndex, last);
   assert.equal(log.stats().noSpace, true);
   await assert.rejects(log.appendBatch([entry, entry]), noSpace);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
 import type { PeerKey } from '../../../src/core/messages.ts';
+import type { EntryId } from '../../../src/core/types.ts';
 import { lagShare } from '../../../src/core/worker/succession.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
@@ -16,6 +17,14 @@ class Orphan extends Bench {
     super();
     this.append(1, at(0, 0), [batch(1, 1, 'configuration')], 1);
     this.append(1, at(1, 1), [batch(2, 1)], 2);
+  }
+
+  /** It has lost the link, and a majority has told it so. */
+  static told(turn: number, tail?: EntryId, term?: number): Orphan {
+    const worker = new Orphan();
+    worker.loseLink();
+    for (const name of ['a', 'b']) worker.tell(name, turn, tail, term);
+    return worker;
   }
 
   tell(name: string, turn: number, tail = at(2, 1), term = tail.term): WorkerEffects {
@@ -74,10 +83,7 @@ describe('a worker whose leader is gone', () => {
   });
 
   test('R9: word of the next leader comes first, and it stays where it is', () => {
-    const worker = new Orphan();
-    worker.loseLink();
-    worker.tell('a', 1);
-    worker.tell('b', 1);
+    const worker = Orphan.told(1);
     const leader = { workerId: 'x', incarnation: 'x1', address: 'x:1' };
     worker.receive('scribe:a', { kind: 'leaderNotice', term: 2, leader });
     assert.equal(worker.core.awaitsLeader, false);
@@ -134,10 +140,7 @@ describe('a worker whose leader is gone', () => {
   });
 
   test('R9: a leader it never heard of is missed once a majority says so, and late word of that one changes nothing', () => {
-    const worker = new Orphan();
-    worker.loseLink();
-    worker.tell('a', 1, at(2, 1), 2);
-    worker.tell('b', 1, at(2, 1), 2);
+    const worker = Orphan.told(1, at(2, 1), 2);
     const leader = { workerId: 'u', incarnation: 'u1', address: 'u:1' };
     worker.receive('scribe:c', { kind: 'leaderNotice', term: 2, leader });
     assert.equal(worker.core.awaitsLeader, true);
@@ -145,10 +148,7 @@ describe('a worker whose leader is gone', () => {
   });
 
   test('R28: newer members that one scribe tells of are heard before the others decide', () => {
-    const worker = new Orphan();
-    worker.loseLink();
-    worker.tell('a', 1);
-    worker.tell('b', 1);
+    const worker = Orphan.told(1);
     const scribes = ['x', 'y', 'z'].map((name) => ({ scribeId: name, storageUuid: name, address: `${name}:1` }));
     const newer = { id: at(3, 1), configuration: { scribes } };
     const answer = { ...worker.probeAnswer(0, at(3, 1)), configuration: newer };
@@ -159,10 +159,7 @@ describe('a worker whose leader is gone', () => {
   });
 
   test('§2.1: a log that lags waits longer, the more the longer, and reads before it asks', () => {
-    const worker = new Orphan();
-    worker.loseLink();
-    worker.tell('a', 0, at(5, 1));
-    worker.tell('b', 0, at(5, 1));
+    const worker = Orphan.told(0, at(5, 1));
     assert.equal(worker.core.wakeAt, 150 * lagShare(3));
     const effects = worker.tickAt(worker.core.wakeAt);
     assert.deepEqual(asked(effects), []);
@@ -171,10 +168,7 @@ describe('a worker whose leader is gone', () => {
   });
 
   test('§2.3: refused for a log that became durable after it was told of, it looks again, once', () => {
-    const worker = new Orphan();
-    worker.loseLink();
-    worker.tell('a', 0);
-    worker.tell('b', 0);
+    const worker = Orphan.told(0);
     const refuse = (name: string, requestTerm: number): WorkerEffects =>
       worker.receive(`scribe:${name}`, {
         kind: 'voteReply',

@@ -44,7 +44,12 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       const near = await dial(transport, server.address);
       return { server, near, far: await server.next() };
     };
-    /** The same, with a network between the two. */
+    /** The near end is a socket on which the test writes frames itself. */
+    const rawPair = async () => {
+      const server = await serve();
+      return { socket: await rawUpgraded(server.listener.port, context), far: await server.next() };
+    };
+    /** A pair with a network between the two. */
     const distant = async (speed: LinkSpeed): Promise<{ server: Server; near: End; far: End }> => {
       const server = await serve();
       const [port] = await freePorts(1);
@@ -109,14 +114,12 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     });
 
     it('N02: resumes a frame that arrives byte by byte, and takes several that arrive at once', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
+      const { socket, far } = await rawPair();
       const frame = (text: string): Buffer =>
         Buffer.concat([Buffer.from([0x82, 0x80 | text.length, 0, 0, 0, 0]), Buffer.from(text)]);
       socket.setNoDelay(true);
       for (const byte of frame('slowly')) await new Promise((sent) => socket.write(Buffer.from([byte]), sent));
       socket.write(Buffer.concat([frame('two'), frame(''), frame('three')]));
-      const far = await server.next();
       await far.frameCount(4);
       assert.deepEqual(
         far.frames.map((bytes) => bytes.toString()),
@@ -126,10 +129,8 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     });
 
     it('N14: bounds the outbox of a peer that never reads, then closes instead of leaving a gap', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
+      const { socket, far } = await rawPair();
       socket.pause();
-      const far = await server.next();
       const frame = new Uint8Array(256 * 1024);
       let accepted = 0;
       while (far.link!.send(frame)) {
@@ -146,19 +147,16 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     });
 
     it('N16: refuses text frames with 1003', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
+      const { socket, far } = await rawPair();
       socket.resume();
       socket.write(Buffer.concat([Buffer.from([0x81, 0x82, 0, 0, 0, 0]), Buffer.from('hi')]));
-      const far = await server.next();
       await far.untilClosed();
       assert.equal(far.closes[0]!.code, 1003);
       assert.equal(far.frames.length, 0);
     });
 
     it('N16: fragments are one frame, and count together against the limit', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
+      const { socket, far } = await rawPair();
       socket.resume();
       const part = (opcode: number, bytes: Buffer): Buffer => {
         const header = Buffer.alloc(14);
@@ -169,7 +167,6 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       };
       const third = pattern(LIMITS.maxFrameBytes / 4, 3);
       socket.write(Buffer.concat([part(0x02, third), part(0x00, third), part(0x80, third)]));
-      const far = await server.next();
       await far.frameCount(1);
       assert.deepEqual(far.frames[0], Buffer.concat([third, third, third]));
       const closed = once(socket, 'close');
@@ -294,22 +291,18 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     });
 
     it('N21: a reason the other side gives holds no control characters', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
+      const { socket, far } = await rawPair();
       const reason = Buffer.from('bye\n\u001b[2J');
       const status = Buffer.from([0x0f, 0xa1]);
       const header = Buffer.from([0x88, 0x80 | (2 + reason.length), 0, 0, 0, 0]);
       socket.write(Buffer.concat([header, status, reason]));
-      const far = await server.next();
       await far.untilClosed();
       assert.deepEqual(far.closes, [{ code: 4001, reason: 'bye??[2J' }]);
       socket.destroy();
     });
 
     it('tells the other side when a connection breaks without a word', async () => {
-      const server = await serve();
-      const socket = await rawUpgraded(server.listener.port, context);
-      const far = await server.next();
+      const { socket, far } = await rawPair();
       socket.destroy();
       await far.untilClosed();
       assert.equal(far.closes[0]!.code, 1006);
