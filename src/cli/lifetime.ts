@@ -20,9 +20,9 @@ export function toldToStop(): Promise<void> {
   });
 }
 
-export function abortedWhenToldToStop(): AbortSignal {
+export function abortedWhenToldToStop(reason?: Error): AbortSignal {
   const controller = new AbortController();
-  void toldToStop().then(() => controller.abort());
+  void toldToStop().then(() => controller.abort(reason));
   return controller.signal;
 }
 

@@ -107,16 +107,11 @@ export function blankPiece(size: number, first: number, blocks: number, headroom
 export function* piecesOf(name: PackName, parts: readonly Uint8Array[]): Generator<Uint8Array, void> {
   const size = sizeOf(parts);
   const salt = saltOf(name, size);
-  for (let offset = 0, part = 0, used = 0; offset < size; offset += WRITTEN_PIECE_BYTES) {
+  const fill = copierOf(parts);
+  for (let offset = 0; offset < size; offset += WRITTEN_PIECE_BYTES) {
     const first = offset / PACK_BLOCK_BYTES;
     const { sums, data, bytes } = blankPiece(size, first, blocksIn(WRITTEN_PIECE_BYTES));
-    for (let filled = 0; filled < data.length; ) {
-      const taken = parts[part]!.subarray(used, used + data.length - filled);
-      data.set(taken, filled);
-      filled += taken.length;
-      used += taken.length;
-      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
-    }
+    fill(data);
     for (let block = 0; block < blocksIn(data.length); block++)
       putU32(sums, SUM_BYTES * block, sumOf(salt, first, data, block));
     yield bytes;
@@ -163,4 +158,19 @@ export function checkPiece(name: PackName, bytes: Uint8Array): Piece {
     if (u32At(piece.sums, SUM_BYTES * block) !== sumOf(salt, first, piece.data, block))
       throw new ScriptoriumError('CORRUPT', `block ${first + block} of pack ${name.id} does not match its checksum`);
   return piece;
+}
+
+/** Returns a function that fills a buffer with the next bytes of `parts`. */
+export function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
+  let [part, used] = [0, 0];
+  return (into) => {
+    for (let filled = 0; filled < into.length; ) {
+      const taken = parts[part]!.subarray(used, used + into.length - filled);
+      into.set(taken, filled);
+      filled += taken.length;
+      used += taken.length;
+      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
+    }
+    return into;
+  };
 }

@@ -1,4 +1,5 @@
 /** Certificates that cannot work, and connections whose certificates end. */
+
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -7,19 +8,15 @@ import { type TestContext, test } from 'node:test';
 import { idleClock, systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import { hasOwnIssuer, signCode, whyNotSigned } from '../../../src/net/tls/code-signature.ts';
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { createAuthority } from '../../../src/net/tls/issue.ts';
+import { certificatesIn } from '../../../src/net/tls/signatures.ts';
 import { CLUSTER, LinkNode } from '../links/link-nodes.ts';
 import { certified, newAuthority } from './certified.ts';
 
 const DAY_MILLIS = 24 * 3600 * 1000;
 const bad = (message: RegExp) => ({ code: 'BAD_CERTIFICATE', message });
-
-async function open(context: TestContext, directory: string): Promise<Credentials> {
-  const credentials = await Credentials.open(directory, silentLogger);
-  context.after(() => credentials.close());
-  return credentials;
-}
 
 test('N10: the dates of the whole chain count at the start', async (context) => {
   const directory = await certified(await createAuthority(CLUSTER, 2), {});
@@ -84,3 +81,53 @@ for (const [what, authorityDays, days] of [
     await scribe.until(() => scribe.logged.some((line) => line.includes('has ended')));
     assert.equal(scribe.count('up'), 1);
   });
+
+// Only a worker's signature vouches for code, and it outlives the certificate.
+
+const CODE = Buffer.from('export default 1');
+const authority = await newAuthority();
+
+async function open(context: TestContext, directory: string | Promise<string>): Promise<Credentials> {
+  const credentials = await Credentials.open(await directory, silentLogger);
+  context.after(() => credentials.close());
+  return credentials;
+}
+
+test('only an unchanged signature of a worker of this cluster counts', async (context) => {
+  const reader = await open(context, certified(authority, { role: 'worker', id: 'w2' }));
+  const signedBy = async (...whom: Parameters<typeof certified>) =>
+    signCode(await open(context, certified(...whom)), CODE);
+  const good = await signedBy(authority, { role: 'worker' });
+  assert.equal(whyNotSigned(reader, CODE, good), null);
+  assert.match(`${whyNotSigned(reader, Buffer.from('export default 2'), good)}`, /wrong/);
+  assert.match(`${whyNotSigned(reader, CODE, '')}`, /not signed/);
+  for (const role of ['scribe', 'client', 'admin'] as const)
+    assert.match(`${whyNotSigned(reader, CODE, await signedBy(authority, { role }))}`, /no worker/);
+  const foreign = await signedBy(authority, { role: 'worker', clusterId: 'c2'.repeat(16) });
+  assert.match(`${whyNotSigned(reader, CODE, foreign)}`, /for the cluster/);
+  const selfMade = await signedBy(await newAuthority(), { role: 'worker' });
+  assert.match(`${whyNotSigned(reader, CODE, selfMade)}`, /not in ca\.crt/);
+});
+
+test('a scribe cannot vouch for code by issuing a certificate for a worker', async (context) => {
+  const reader = await open(context, certified(authority, { role: 'worker' }));
+  const { settings } = await open(context, certified(authority, { role: 'scribe' }));
+  const forged = await certified({ certificate: `${settings.cert}`, key: `${settings.key}` }, { role: 'worker' });
+  const [cert, key] = ['tls.crt', 'tls.key'].map((name) => readFileSync(join(forged, name), 'utf8'));
+  const signature = signCode({ settings: { cert: `${cert}${settings.cert}`, key } } as Credentials, CODE);
+  assert.notEqual(whyNotSigned(reader, CODE, signature), null);
+});
+
+test('a signature outlives its certificate, but not a withdrawal; under a new authority it is made anew', async (context) => {
+  const signer = await open(context, certified(authority, { role: 'worker' }));
+  const signature = signCode(signer, CODE);
+  const next = await newAuthority();
+  const directory = await certified(next, { role: 'worker' }, [next, authority]);
+  const reader = await open(context, directory);
+  assert.deepEqual([hasOwnIssuer(signer, signature), hasOwnIssuer(reader, signature)], [true, false]);
+  const later = context.mock.method(systemClock, 'wallMillis', () => signer.endsMillis + 1);
+  assert.equal(whyNotSigned(reader, CODE, signature), null);
+  later.mock.restore();
+  writeFileSync(join(directory, 'revoked'), `${certificatesIn(signature)[0]?.serialNumber}\n`);
+  assert.match(`${whyNotSigned(await open(context, directory), CODE, signature)}`, /withdrawn/);
+});

@@ -9,18 +9,12 @@ import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
 import { EntryWriter, encodeEntry } from '../../../src/wire/batch/entries.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
-import { startHost } from './hosts.ts';
+import { batch, read, startHost } from './hosts.ts';
 
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
 
 async function start(options: Partial<MachineHostOptions> = {}, crashes?: CrashHistory): Promise<MachineHost> {
   return await startHost({ module: RECORDER, options: '#', ...options }, crashes);
-}
-
-function batch(firstIndex: number, ...commands: string[]): MachineBatch {
-  const writer = new EntryWriter();
-  for (const command of commands) writer.append(Buffer.from(command));
-  return { firstIndex, term: 3, timestampMillis: 1000 + firstIndex, wantsResults: true, ...writer.take() };
 }
 
 const noop = (firstIndex: number): MachineBatch => ({
@@ -42,12 +36,6 @@ async function applied(host: MachineHost, ...batches: MachineBatch[]): Promise<s
         ),
   );
 }
-
-const read = async (host: MachineHost, query = ''): Promise<string> => {
-  const [answer] = await host.read([Buffer.from(query)]);
-  if (!(answer instanceof Uint8Array)) throw answer;
-  return Buffer.from(answer).toString();
-};
 
 const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;
 const failed = code('STATE_MACHINE_FAILED');

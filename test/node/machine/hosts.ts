@@ -1,6 +1,8 @@
 /** Hosts of state machines, which end with the test that has started them. */
 import { afterEach } from 'node:test';
 import { MachineHost } from '../../../src/node/machine/host.ts';
+import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
+import { EntryWriter } from '../../../src/wire/batch/entries.ts';
 
 const hosts: MachineHost[] = [];
 
@@ -9,6 +11,18 @@ export const startHost: typeof MachineHost.start = async (...given) => {
   hosts.push(host);
   return host;
 };
+
+export const read = async (host: MachineHost, query = ''): Promise<string> => {
+  const [answer] = await host.read([Buffer.from(query)]);
+  if (!(answer instanceof Uint8Array)) throw answer;
+  return Buffer.from(answer).toString();
+};
+
+export function batch(firstIndex: number, ...commands: string[]): MachineBatch {
+  const writer = new EntryWriter();
+  for (const command of commands) writer.append(Buffer.from(command));
+  return { firstIndex, term: 3, timestampMillis: 1000 + firstIndex, wantsResults: true, ...writer.take() };
+}
 
 afterEach(async () => {
   for (const host of hosts.splice(0)) await host.stop();

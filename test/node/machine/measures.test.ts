@@ -4,8 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MachineHost, MachineHostOptions } from '../../../src/node/machine/host.ts';
 import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
-import { EntryWriter } from '../../../src/wire/batch/entries.ts';
-import { startHost } from './hosts.ts';
+import { batch as batchOf, startHost } from './hosts.ts';
 
 const HEAP_MEBIBYTES = 40;
 const TEXT = Buffer.alloc(64 * 1024, 'x').toString();
@@ -15,9 +14,7 @@ async function start(options: Partial<MachineHostOptions> = {}): Promise<Machine
 }
 
 function batch(firstIndex: number, timestampMillis: number, ...commands: string[]): MachineBatch {
-  const writer = new EntryWriter();
-  for (const command of commands) writer.append(Buffer.from(command));
-  return { firstIndex, term: 1, timestampMillis, wantsResults: false, ...writer.take() };
+  return { ...batchOf(firstIndex, ...commands), timestampMillis, wantsResults: false };
 }
 
 test('M15: garbage does not count as memory that the state needs, and what was removed counts no more', async () => {

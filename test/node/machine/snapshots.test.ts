@@ -6,8 +6,7 @@ import { isScriptoriumError } from '../../../src/base/errors.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
 import type { MachineHost } from '../../../src/node/machine/host.ts';
 import { BLOCK_BYTES } from '../../../src/node/machine/snapshot-format.ts';
-import { EntryWriter } from '../../../src/wire/batch/entries.ts';
-import { startHost } from './hosts.ts';
+import { batch, read, startHost } from './hosts.ts';
 
 const DEADLINE_MILLIS = 600;
 const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
@@ -18,17 +17,8 @@ async function start(crashes?: CrashHistory): Promise<MachineHost> {
 }
 
 async function apply(host: MachineHost, ...commands: string[]): Promise<void> {
-  const writer = new EntryWriter();
-  for (const command of commands) writer.append(Buffer.from(command));
-  const place = { firstIndex: host.appliedIndex + 1, term: 1, timestampMillis: 1000, wantsResults: false };
-  await host.apply([{ ...place, ...writer.take() }]);
+  await host.apply([{ ...batch(host.appliedIndex + 1, ...commands), timestampMillis: 1000, wantsResults: false }]);
 }
-
-const read = async (host: MachineHost): Promise<string> => {
-  const [answer] = await host.read([Buffer.from('')]);
-  if (!(answer instanceof Uint8Array)) throw answer;
-  return Buffer.from(answer).toString();
-};
 
 async function snapshotOf(host: MachineHost): Promise<Uint8Array[]> {
   const blocks: Uint8Array[] = [];

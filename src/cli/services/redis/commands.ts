@@ -9,7 +9,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
 import { readSnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
-import { toldToStop } from '../../lifetime.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
@@ -58,7 +58,11 @@ const importCommand = defineCommand({
     if (destination === undefined) throw badOption("--destination is needed: the URL of a worker's Redis port");
     const cluster = endpointOf('the cluster', destination, process.env.REDIS_DESTINATION_PASSWORD);
     const line = throttledProgress();
-    const common = { cluster, progress: line.update, signal: stopSignal() };
+    const common = {
+      cluster,
+      progress: line.update,
+      signal: abortedWhenToldToStop(new ScriptoriumError('ABORTED', 'the import was stopped')),
+    };
     if (!source.includes('://')) {
       const done = await importFile({ ...common, path: source, server: engine, config: engineConfig }).finally(
         line.end,
@@ -84,12 +88,6 @@ const importCommand = defineCommand({
     return EXIT.done;
   },
 });
-
-function stopSignal(): AbortSignal {
-  const controller = new AbortController();
-  void toldToStop().then(() => controller.abort(new ScriptoriumError('ABORTED', 'the import was stopped')));
-  return controller.signal;
-}
 
 /** It takes a word, so that a stray key does not cut over. */
 async function confirmed(): Promise<void> {

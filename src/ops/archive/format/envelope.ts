@@ -13,7 +13,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
-import { sizeOf } from '../../../wire/packs/pack.ts';
+import { copierOf, sizeOf } from '../../../wire/packs/pack.ts';
 import type { ArchiveKey } from './key.ts';
 
 export const HEAD_BYTES = 32;
@@ -159,19 +159,4 @@ function vectorOf(bytes: Uint8Array, block: number): Buffer {
   const vector = Buffer.concat([bytes.subarray(0, NONCE_BYTES)], NONCE_BYTES + 4);
   putU32(vector, NONCE_BYTES, block);
   return vector;
-}
-
-/** Returns a function that fills a buffer with the next bytes of `parts`. */
-function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
-  let [part, used] = [0, 0];
-  return (into) => {
-    for (let filled = 0; filled < into.length; ) {
-      const taken = parts[part]!.subarray(used, used + into.length - filled);
-      into.set(taken, filled);
-      filled += taken.length;
-      used += taken.length;
-      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
-    }
-    return into;
-  };
 }

@@ -97,7 +97,7 @@ export class Authority {
       const privateKey = createPrivateKey(key!);
       const own = certificatesIn(bundle!).find((certificate) => certificate.checkPrivateKey(privateKey));
       if (own === undefined) throw new Error('ca.key fits no certificate in ca.crt');
-      return new Authority(directory, key!, own, bundle!, await readIfThere(join(directory, 'revoked')));
+      return new Authority(directory, key!, own, bundle!, (await readIfThere(join(directory, 'revoked'))) ?? '');
     } catch (cause) {
       throw bad((cause as Error).message, cause);
     }
@@ -218,20 +218,24 @@ const refused = (why: string): ScriptoriumError => new ScriptoriumError('CHANGE_
 
 async function certificatesAt(path: string): Promise<readonly X509Certificate[]> {
   try {
-    return certificatesIn(await readIfThere(path));
+    return certificatesIn((await readIfThere(path)) ?? '');
   } catch (cause) {
     throw new ScriptoriumError('BAD_OPTION', `cannot read ${path}: ${(cause as Error).message}`, { cause });
   }
 }
 
-async function readIfThere(path: string): Promise<string> {
+export async function readIfThere(path: string): Promise<string | null> {
   try {
     return await readFile(path, 'utf8');
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return '';
-    throw cause;
+    const { code } = cause as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
+    throw cannotRead(path, cause);
   }
 }
+
+export const cannotRead = (path: string, cause: unknown): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', `cannot read ${path}: ${(cause as Error).message}`, { cause });
 
 async function appendSynced(path: string, text: string): Promise<void> {
   try {

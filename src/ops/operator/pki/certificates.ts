@@ -3,7 +3,7 @@
  * Those below the directory of the cluster file are kept up to date together, and copied from there to other hosts.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
-import { readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,7 +12,15 @@ import type { CertificateRequest } from '../../../net/tls/issue.ts';
 import { certificatesIn } from '../../../net/tls/signatures.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createDirectory, makeDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
-import { Authority, createAuthorityDirectory, hasAuthority, holderOf, OPTIONAL_FILE } from './authority.ts';
+import {
+  Authority,
+  cannotRead,
+  createAuthorityDirectory,
+  hasAuthority,
+  holderOf,
+  OPTIONAL_FILE,
+  readIfThere,
+} from './authority.ts';
 
 const DAY_MILLIS = 24 * 3600 * 1000;
 export const DEFAULT_DAYS = 90;
@@ -166,16 +174,3 @@ async function hasItsKey({ directory, certificate }: CertificateDirectory): Prom
     return false;
   }
 }
-
-async function readIfThere(path: string): Promise<string | null> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
-    throw cannotRead(path, cause);
-  }
-}
-
-const cannotRead = (path: string, cause: unknown): ScriptoriumError =>
-  new ScriptoriumError('BAD_OPTION', `cannot read ${path}: ${(cause as Error).message}`, { cause });
