@@ -4,7 +4,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import type { SnapshotBase } from '../../core/types.ts';
 import { isMisplaced } from '../../core/worker/leader-zone.ts';
 import { Peers } from '../../net/rpc/peers.ts';
-import { PoisonWatch } from './apply/admin-commands.ts';
+import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';

@@ -1,0 +1,57 @@
+/** The two ways past a poison entry: an operator has it skipped, or another worker's snapshot covers it. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { Index } from '../../../core/types.ts';
+import { scribeStatus } from '../../../net/rpc/status-queries.ts';
+import type { ScribeStatus } from '../../../net/status/status.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+const POLL_MILLIS = 10_000;
+
+const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
+
+/** A damaged snapshot is not shown as a scribe's snapshot, but it may be repaired, or be read from several scribes. */
+const mayCover = (status: ScribeStatus | null, index: Index): boolean =>
+  status?.objects.damaged.some((object) => (object.index ?? 0) >= index) === true;
+
+export class PoisonWatch {
+  readonly #worker: RunningWorker;
+  readonly #polls: PeriodicTask;
+
+  constructor(worker: RunningWorker) {
+    this.#worker = worker;
+    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+  }
+
+  stop(): void {
+    this.#polls.stop();
+  }
+
+  /** Refuses if workers could start from a snapshot with the entry: their state would differ from that of others. */
+  async skip(index: Index): Promise<void> {
+    const { members, adminCommands, options } = this.#worker;
+    const addresses = members.memberAddresses;
+    // Every scribe is asked anew and waited for: an earlier answer proves nothing.
+    const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
+    if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
+      const message = `a snapshot covers entry ${index}; workers that stopped before it go on from there by themselves`;
+      throw new ScriptoriumError('CHANGE_REFUSED', message);
+    }
+    const silent = addresses.filter((_, position) => statuses[position] === null);
+    if (silent.length > 0) {
+      const message = `the scribes at ${silent.join(', ')} do not answer, and may hold a snapshot that covers entry ${index}; start or remove them first`;
+      throw new ScriptoriumError('CHANGE_REFUSED', message);
+    }
+    await adminCommands.skip(index);
+  }
+
+  async #poll(): Promise<void> {
+    const { members, options, peers, restart } = this.#worker;
+    const { stuckAt } = options.poison;
+    if (stuckAt === null) return;
+    if (!(await peers.scribes(members.memberAddresses)).some(({ status }) => covers(status, stuckAt))) return;
+    const message = `a snapshot covers entry ${stuckAt}, before which this worker has stopped`;
+    restart(new ScriptoriumError('RANGE_GONE', message), stuckAt);
+  }
+}
