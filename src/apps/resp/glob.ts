@@ -1,67 +1,24 @@
-/**
- * Matches a Redis glob pattern. Backtracking only returns to the last `*`, so the time is at most the length of the text
- * times the square of that of the pattern.
- */
+/** Matches Redis' glob patterns, by which a client of the Sentinel port names channels. */
+
+/** A class such as `[^a-c]`, which need not be closed, or else one character, which may be escaped. */
+const TOKEN = /\[(\^?)((?:\\.|[^\]])*)\]?|\\?./gs;
+const RANGE = /\\?(.)(?:-(.))?/gs;
+
+/** It never backtracks, so the time is at most the length of the text times that of the pattern. */
 export function matchesGlob(pattern: string, text: string): boolean {
-  let at = 0;
-  let position = 0;
-  let starAt = -1;
-  let starPosition = 0;
-  while (position < text.length) {
-    if (pattern[at] === '*') {
-      starAt = at++;
-      starPosition = position;
-      continue;
-    }
-    const next = matchOne(pattern, at, text.charCodeAt(position));
-    if (next >= 0) {
-      at = next;
-      position++;
-    } else if (starAt >= 0) {
-      at = starAt + 1;
-      position = ++starPosition;
-    } else {
-      return false;
-    }
+  // The lengths of the prefixes of the text that match the pattern so far, in ascending order.
+  let ends = [0];
+  for (const token of pattern.matchAll(TOKEN)) {
+    const [shortest] = ends;
+    if (shortest === undefined) return false;
+    if (token[0] === '*') ends = Array.from({ length: text.length + 1 - shortest }, (_, more) => shortest + more);
+    else ends = ends.filter((end) => end < text.length && accepts(token, text[end]!)).map((end) => end + 1);
   }
-  while (pattern[at] === '*') at++;
-  return at === pattern.length;
+  return ends.includes(text.length);
 }
 
-function matchOne(pattern: string, at: number, code: number): number {
-  switch (pattern[at]) {
-    case undefined:
-      return -1;
-    case '?':
-      return at + 1;
-    case '[':
-      return matchClass(pattern, at + 1, code);
-    case '\\': {
-      const escaped = at + 1 < pattern.length ? at + 1 : at;
-      return pattern.charCodeAt(escaped) === code ? escaped + 1 : -1;
-    }
-    default:
-      return pattern.charCodeAt(at) === code ? at + 1 : -1;
-  }
-}
-
-function matchClass(pattern: string, start: number, code: number): number {
-  let at = start;
-  const negated = pattern[at] === '^';
-  if (negated) at++;
-  let found = false;
-  while (at < pattern.length && pattern[at] !== ']') {
-    if (pattern[at] === '\\' && at + 1 < pattern.length) at++;
-    const low = pattern.charCodeAt(at);
-    if (pattern[at + 1] === '-' && at + 2 < pattern.length) {
-      const high = pattern.charCodeAt(at + 2);
-      found ||= code >= Math.min(low, high) && code <= Math.max(low, high);
-      at += 3;
-    } else {
-      found ||= code === low;
-      at++;
-    }
-  }
-  if (found === negated) return -1;
-  return Math.min(at + 1, pattern.length);
+function accepts([token, negation, members]: RegExpExecArray, character: string): boolean {
+  if (members === undefined) return token === '?' || token.at(-1) === character;
+  const ranges = [...members.matchAll(RANGE)].map(([, one = '', other = one]) => [one, other].sort());
+  return ranges.some(([low, high]) => character >= low! && character <= high!) !== (negation === '^');
 }
