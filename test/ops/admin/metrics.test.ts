@@ -109,19 +109,17 @@ describe('the metrics', () => {
 test('a histogram has its durations in the right buckets, and labels may hold anything', () => {
   const value = new Durations();
   for (const micros of [3, 100, 900, 10 ** 9]) value.record(micros);
-  const [family] = parseExposition(
-    expositionOf([
-      { name: 'a_seconds', type: 'histogram', help: 'Help.', samples: [{ labels: { of: 'a"\\\nb' }, value }] },
-    ]),
-  );
-  const buckets = family?.samples.filter(({ labels }) =>
-    ['0.000064', '0.000128', '0.001024', '+Inf'].includes(labels.le ?? ''),
-  );
+  const samples = [{ labels: { of: 'a"\\\nb' }, value }];
+  const [family] = parseExposition(expositionOf([{ name: 'a_seconds', type: 'histogram', help: 'Help.', samples }]));
+  const buckets = Array.from({ length: 19 }, (_, power) => [
+    `${(64 * 2 ** power) / 1e6}`,
+    power < 1 ? 1 : power < 4 ? 2 : 3,
+  ]);
   assert.deepEqual(
-    buckets?.map((sample) => sample.value),
-    [1, 2, 3, 4],
+    family?.samples.map(({ name, labels, value }) => [labels.le ?? name, value]),
+    [...buckets, ['+Inf', 4], ['a_seconds_sum', 1000.001003], ['a_seconds_count', 4]],
   );
-  assert.equal(family?.samples[0]?.labels.of, 'a"\\\nb');
+  assert.equal(family?.samples[0]?.labels.of, String.raw`a\"\\\nb`);
 });
 
 test('a metric with a repeated name does not spoil the others', () => {
