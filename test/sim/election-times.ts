@@ -5,7 +5,7 @@
  */
 
 import type { Cores } from './cores.ts';
-import { even } from './scene.ts';
+import { even, pass } from './scene.ts';
 import { World } from './world.ts';
 
 export interface Manner {
@@ -43,12 +43,8 @@ function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
   const world = new World(seed, cores, null, adaptTo(manner));
   const { schedule, network } = world;
   world.startAll();
-  const until = (millis: number, done: () => boolean): void => {
-    const end = schedule.now + millis;
-    while (schedule.runNext(end) && !done());
-  };
-  until(GIVE_UP_MILLIS, () => world.leader?.core.canPropose === true);
-  until(2000 + world.random.next() * HEARTBEAT_MILLIS, () => false);
+  pass(world, GIVE_UP_MILLIS, () => world.leader?.core.canPropose === true);
+  pass(world, 2000 + world.random.next() * HEARTBEAT_MILLIS);
   const lost = world.leader;
   if (lost === null) throw new Error('no leader to lose');
   const { term } = lost.core;
@@ -62,7 +58,7 @@ function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
     }
   }
   const isReplaced = (): boolean => world.liveWorkers.some(({ core }) => core.role === 'leader' && core.term > term);
-  until(GIVE_UP_MILLIS, isReplaced);
+  pass(world, GIVE_UP_MILLIS, isReplaced);
   return schedule.now - from;
 }
 

@@ -1,4 +1,5 @@
 /** What clients and workers say to each other. */
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -7,9 +8,10 @@ import { decodeReply, decodeRequest, encodeReply, encodeRequest } from '../../sr
 import { FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type CommandResult, decodeResults, encodeResults, splitResults } from '../../src/wire/results.ts';
-import { bytes, clientReply, clientRequest } from './arbitraries.ts';
-import { forge } from './frames.ts';
-import { MESSAGES, REPLIES, REQUESTS } from './samples.ts';
+import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
+import { bytes, clientReply, clientRequest, snapshot } from './arbitraries.ts';
+import { bitFlips, forge, prefixes } from './frames.ts';
+import { MESSAGES, REPLIES, REQUESTS, SNAPSHOT } from './samples.ts';
 
 const BAD_FRAME = { code: 'BAD_FRAME' };
 /** Where the count of a proposal stands: after header, request and deadline. */
@@ -133,5 +135,41 @@ describe('results', () => {
     lying.writeUInt32LE(2 ** 32 - 1, 1);
     assert.throws(() => decodeResults(lying, 1), BAD_FRAME);
     assert.throws(() => splitResults(lying, [{ count: 1 }]), BAD_FRAME);
+  });
+});
+
+// The manifest of a snapshot: what is written comes back, and what cannot be true is refused.
+
+describe('manifest of a snapshot', () => {
+  it('comes back as it was written', () => {
+    fc.assert(fc.property(snapshot, (written) => assert.deepEqual(MANIFEST.decode(MANIFEST.encode(written)), written)));
+  });
+
+  it('N02: cut at any byte, or followed by anything, is refused', () => {
+    const whole = MANIFEST.encode(SNAPSHOT);
+    for (const prefix of prefixes(whole)) assert.throws(() => MANIFEST.decode(prefix), BAD_FRAME);
+    assert.throws(() => MANIFEST.decode(Buffer.concat([whole, Buffer.alloc(1)])), BAD_FRAME);
+  });
+
+  it('N03: with any one bit wrong is read as something else, or refused, typed', () => {
+    for (const { bytes, bit } of bitFlips(MANIFEST.encode(SNAPSHOT))) {
+      try {
+        assert.notDeepEqual(MANIFEST.decode(bytes), SNAPSHOT, `bit ${bit} went unnoticed`);
+      } catch (error) {
+        assert.ok(isScriptoriumError(error), String(error));
+      }
+    }
+  });
+
+  it('N20: that cannot be true is refused', () => {
+    const { configuration, blocks } = SNAPSHOT;
+    const impossible = [
+      { id: { index: 0, term: 0 } },
+      { configuration: { ...configuration, id: { index: SNAPSHOT.id.index + 1, term: 7 } } },
+      { bytes: blocks * SNAPSHOT_BLOCK_BYTES + 1 },
+    ];
+    for (const wrong of impossible) {
+      assert.throws(() => MANIFEST.decode(MANIFEST.encode({ ...SNAPSHOT, ...wrong })), BAD_FRAME);
+    }
   });
 });

@@ -1,8 +1,10 @@
 /** A new cluster begins with the state in a backup, on each of its first scribes, and its indexes leap. */
+
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
 import {
   createCluster,
   firstEntry,
@@ -10,10 +12,14 @@ import {
   readClusterFile,
   writeClusterFile,
 } from '../../../src/ops/operator/files/cluster-file.ts';
+import { readSnapshotFile, writeSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
+import { checkPiece, piecesOf } from '../../../src/wire/packs/pack.ts';
+import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
+import { bitFlips, prefixes } from '../../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
 
 const folder = temporaryDirectory();
@@ -62,4 +68,65 @@ test('no scribe begins without the snapshot, or with another one', async () => {
   const changed = { ...backup, blocks: other.blocks };
   await assert.rejects(formatFromSnapshot(cluster, 'a', directory, changed, OPTIONS), { code: 'BAD_SNAPSHOT' });
   assert.deepEqual(readdirSync(directory), []);
+});
+
+// A backup in a file: whole or not there, and read only if every byte is as it was written.
+
+const CLUSTER = '00112233445566778899aabbccddeeff';
+const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v2.hex');
+const GOLDEN_WITH_PACKS = GOLDEN.replace('-v2.hex', '-v3.hex');
+const golden = (path = GOLDEN): Buffer => Buffer.from(readFileSync(path, 'ascii').replaceAll(/\s/g, ''), 'hex');
+
+test('a snapshot is written and read as committed, and never over a file', async () => {
+  const path = join(folder, 'backup');
+  await writeSnapshotFile(path, CLUSTER, sourceOf());
+  assert.deepEqual(readFileSync(path), golden());
+  const read = await readSnapshotFile(path);
+  assert.deepEqual([read.clusterId, read.snapshot], [CLUSTER, sourceOf().snapshot]);
+  assert.deepEqual(await allOf(read), Buffer.concat(BLOCKS));
+  await assert.rejects(writeSnapshotFile(path, CLUSTER, sourceOf({ machine: 'other' })), { code: 'NOT_EMPTY' });
+  assert.deepEqual(readFileSync(path), golden());
+});
+
+test('a snapshot with a pack is written and read as committed', async () => {
+  const path = join(folder, 'with-pack');
+  const name = { clusterId: CLUSTER, id: 41 };
+  async function* pieces() {
+    for (const piece of piecesOf(name, [Buffer.from('records')])) yield checkPiece(name, piece);
+  }
+  await writeSnapshotFile(path, CLUSTER, { ...sourceOf(), packs: [{ ...name, size: 7, pieces }] });
+  assert.deepEqual(readFileSync(path), golden(GOLDEN_WITH_PACKS));
+  const read = [];
+  for (const pack of (await readSnapshotFile(path)).packs ?? [])
+    for await (const { data } of pack.pieces()) read.push([pack.id, String(data)]);
+  assert.deepEqual(read, [[41, 'records']]);
+});
+
+test('nothing is left of a file whose snapshot could not be read to its end', async () => {
+  const before = readdirSync(folder);
+  const lost = {
+    ...sourceOf(),
+    async *blocks() {
+      yield BLOCKS[0]!;
+      throw new ScriptoriumError('CONNECTION_LOST', 'the scribe has gone');
+    },
+  };
+  await assert.rejects(writeSnapshotFile(join(folder, 'lost'), CLUSTER, lost), { code: 'CONNECTION_LOST' });
+  assert.deepEqual(readdirSync(folder), before);
+});
+
+test('a file is refused if it is cut, longer or changed in one bit', async () => {
+  const path = join(folder, 'damaged');
+  const refused = async (bytes: Uint8Array, what: string): Promise<void> => {
+    writeFileSync(path, bytes);
+    await assert.rejects(readSnapshotFile(path), { code: /^(BAD_SNAPSHOT|BAD_OPTION|UNSUPPORTED_FORMAT)$/ }, what);
+  };
+  for (const prefix of prefixes(golden())) await refused(prefix, `${prefix.length} bytes`);
+  await refused(Buffer.concat([golden(), Buffer.alloc(1)]), 'one byte more');
+  for (const { bytes, bit } of bitFlips(golden())) if (bit % 19 === 0) await refused(bytes, `bit ${bit}`);
+  const withPack = golden(GOLDEN_WITH_PACKS);
+  for (let cut = 1; cut < 32; cut++) await refused(withPack.subarray(0, -cut), `${cut} bytes less`);
+  for (const { bytes, bit } of bitFlips(withPack)) if (bit % 19 === 0) await refused(bytes, `bit ${bit} with a pack`);
+  await assert.rejects(readSnapshotFile(join(folder, 'absent')), { code: 'BAD_OPTION' });
+  await assert.rejects(readSnapshotFile(folder), { code: 'IO_ERROR' });
 });

@@ -12,38 +12,24 @@ import type { Patch } from '../../mutants/patched-core.ts';
 
 export const COMPILED = join(ROOT, 'dist', 'src');
 
-/** The modules that the simulator calls. */
-export interface Modules {
-  'index.js': typeof import('../../../../src/index.ts');
-  'logs.js': typeof import('../../../../src/logs.ts');
-  'apps/logs/state/machine.js': typeof import('../../../../src/apps/logs/state/machine.ts');
-  'node/machine/thread.js': typeof import('../../../../src/node/machine/thread.ts');
-  'ops/operator/control/snapshots.js': typeof import('../../../../src/ops/operator/control/snapshots.ts');
-  'ops/operator/files/snapshot-file.js': typeof import('../../../../src/ops/operator/files/snapshot-file.ts');
-  'ops/operator/control/members.js': typeof import('../../../../src/ops/operator/control/members.ts');
-  'ops/operator/control/skip.js': typeof import('../../../../src/ops/operator/control/skip.ts');
-  'ops/operator/files/cluster-file.js': typeof import('../../../../src/ops/operator/files/cluster-file.ts');
-  'ops/operator/monitor/cluster-status.js': typeof import('../../../../src/ops/operator/monitor/cluster-status.ts');
-  'ops/operator/monitor/overview.js': typeof import('../../../../src/ops/operator/monitor/overview.ts');
-  'ops/operator/offline/restored-cluster.js': typeof import('../../../../src/ops/operator/offline/restored-cluster.ts');
-  'net/rpc/packs.js': typeof import('../../../../src/net/rpc/packs.ts');
-}
+/** The modules that the simulator calls. The imports are never run: they only give the types. */
+const CALLED = {
+  'index.js': () => import('../../../../src/index.ts'),
+  'logs.js': () => import('../../../../src/logs.ts'),
+  'apps/logs/state/machine.js': () => import('../../../../src/apps/logs/state/machine.ts'),
+  'node/machine/thread.js': () => import('../../../../src/node/machine/thread.ts'),
+  'ops/operator/control/snapshots.js': () => import('../../../../src/ops/operator/control/snapshots.ts'),
+  'ops/operator/files/snapshot-file.js': () => import('../../../../src/ops/operator/files/snapshot-file.ts'),
+  'ops/operator/control/members.js': () => import('../../../../src/ops/operator/control/members.ts'),
+  'ops/operator/control/skip.js': () => import('../../../../src/ops/operator/control/skip.ts'),
+  'ops/operator/files/cluster-file.js': () => import('../../../../src/ops/operator/files/cluster-file.ts'),
+  'ops/operator/monitor/cluster-status.js': () => import('../../../../src/ops/operator/monitor/cluster-status.ts'),
+  'ops/operator/monitor/overview.js': () => import('../../../../src/ops/operator/monitor/overview.ts'),
+  'ops/operator/offline/restored-cluster.js': () => import('../../../../src/ops/operator/offline/restored-cluster.ts'),
+  'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
+};
 
-const CALLED: readonly (keyof Modules)[] = [
-  'index.js',
-  'logs.js',
-  'apps/logs/state/machine.js',
-  'node/machine/thread.js',
-  'ops/operator/control/snapshots.js',
-  'ops/operator/files/snapshot-file.js',
-  'ops/operator/control/members.js',
-  'ops/operator/control/skip.js',
-  'ops/operator/files/cluster-file.js',
-  'ops/operator/monitor/cluster-status.js',
-  'ops/operator/monitor/overview.js',
-  'ops/operator/offline/restored-cluster.js',
-  'net/rpc/packs.js',
-];
+export type Modules = { [Name in keyof typeof CALLED]: Awaited<ReturnType<(typeof CALLED)[Name]>> };
 
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
 const REPLACED = [
@@ -88,7 +74,9 @@ export async function loadShipped(patches: readonly Patch[] = []): Promise<Shipp
   };
   const { outputFiles } = await build({
     stdin: {
-      contents: CALLED.map((name) => `exports['${name}'] = () => require('./${name}');`).join('\n'),
+      contents: Object.keys(CALLED)
+        .map((name) => `exports['${name}'] = () => require('./${name}');`)
+        .join('\n'),
       resolveDir: COMPILED,
     },
     bundle: true,

@@ -1,0 +1,127 @@
+/** A cluster serves again: after contact with all scribes was lost for a moment, and after a worker has claimed terms far ahead. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
+import { appendOf } from '../../core/worker/bench.ts';
+import { budget } from '../../harness/tier.ts';
+import { Clients } from '../clients.ts';
+import { realCores } from '../cores.ts';
+import { calm, outcomesOf, pass, playScene } from '../scene.ts';
+import type { World } from '../world.ts';
+
+const CONTACT_SEEDS = budget(6, 50);
+/** Two heartbeats: a probe each, and what is lost with one of them. */
+const MAX_MILLIS = 100;
+
+const adaptLostContact = calm({ workers: 2, clients: 2 }, { electionTimeoutMaxMillis: 300 });
+
+interface Contact {
+  /** The leader led no more while it had no contact. */
+  readonly suspended: boolean;
+  /** It led again, in the same term. */
+  readonly resumed: boolean;
+  /** From when contact was back. */
+  readonly millis: number;
+  /** Done in the second after that. */
+  readonly executed: number;
+}
+
+/**
+ * For a moment no worker and no scribe hear each other, and no connection closes: a switch that restarts, scribes whose disks all
+ * stall. The leader gives up leading (R8), and nobody else can be elected meanwhile; when contact returns it leads on in its
+ * term, and what it had proposed is committed.
+ */
+function playLostContact(world: World): Contact | null {
+  world.startAll();
+  pass(world, 1500);
+  const leader = world.leader;
+  if (leader === null) return null;
+  const { term } = leader.core;
+  const clients = new Clients(world);
+  pass(world, 200);
+  for (const { workerId } of world.workers) {
+    for (const { scribeId } of world.scribes) {
+      world.network.cut(workerId, scribeId);
+      world.network.cut(scribeId, workerId);
+    }
+  }
+  pass(world, world.random.integer(500, 1500));
+  const suspended = leader.core.role !== 'leader';
+  world.network.healAll();
+  const from = world.schedule.now;
+  const before = world.operations.executed.length;
+  const resumed = pass(world, 1000, () => leader.core.role === 'leader') && leader.core.term === term;
+  const millis = world.schedule.now - from;
+  pass(world, 1000);
+  clients.stop();
+  pass(world, 1500);
+  world.operations.judge(world.rules.ghost.nodes);
+  return { suspended, resumed, millis, executed: world.operations.executed.length - before };
+}
+
+test(`R8 P07: in ${CONTACT_SEEDS} seeds a leader leads on in its term when contact returns`, () => {
+  for (const [at, outcome] of outcomesOf(CONTACT_SEEDS, (seed) =>
+    playScene(seed, realCores, adaptLostContact, playLostContact),
+  ).entries()) {
+    const seed = at + 1;
+    assert.ok(outcome?.suspended === true && outcome.resumed, `seed ${seed}: ${JSON.stringify(outcome)}`);
+    assert.ok(outcome.millis <= MAX_MILLIS, `seed ${seed}: ${outcome.millis} ms`);
+    assert.ok(outcome.executed > 0, `seed ${seed}: nobody was served`);
+  }
+});
+
+// Terms that no cluster comes to, claimed by a worker with a certificate: they keep nobody from leading.
+
+const TERM_SEEDS = budget(6, 30);
+
+const adaptFarTerms = calm({ workers: 3, clients: 2 }, { electionTimeoutMaxMillis: 300 });
+const GIVE_UP_MILLIS = 20_000;
+
+/**
+ * A worker that has gone wrong tells some scribes that it leads, in terms as far ahead as they believe, and further. Then all workers are
+ * started again, so that none knows any term. Somebody must be elected all the same (P26, N20). The outcome: operations done since.
+ */
+function playFarTerms(world: World): number {
+  world.startAll();
+  pass(world, 1500);
+  const clients = new Clients(world);
+  for (let claims = world.random.integer(1, 7); claims > 0; claims--) {
+    claim(world);
+    pass(world, world.random.integer(0, 300));
+  }
+  const areNew = world.random.chance(0.5);
+  for (const site of areNew ? world.workers : []) {
+    world.stopWorker(site, false);
+    world.startWorker(site);
+  }
+  const before = world.operations.executed.length;
+  pass(world, GIVE_UP_MILLIS, () => world.operations.executed.length > before);
+  pass(world, 1000);
+  clients.stop();
+  pass(world, 1500);
+  world.operations.judge(world.rules.ghost.nodes);
+  return world.operations.executed.length - before;
+}
+
+/** One scribe hears of a leader that nobody has elected. */
+function claim({ random, scribes, network, leader }: World): void {
+  const { process } = random.pick(scribes);
+  const link = network.links.find(({ ends }) => {
+    const other = ends.find((end) => end !== process);
+    return process !== null && ends.includes(process) && other !== leader && other?.peer.role === 'worker';
+  });
+  const liar = link?.ends.find((end) => end !== process)?.peer;
+  if (process === null || link === undefined || liar?.role !== 'worker') return;
+  const { term } = process.core.hardState;
+  const claimed = random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER;
+  process.message(
+    link,
+    appendOf(claimed, { index: 0, term: 0 }, { incarnation: liar.identity.incarnation, echo: true }),
+  );
+}
+
+test(`P26 N20: in ${TERM_SEEDS} seeds somebody is elected after a worker has claimed terms far ahead`, () => {
+  const served = outcomesOf(TERM_SEEDS, (seed) => playScene(seed, realCores, adaptFarTerms, playFarTerms));
+  assert.ok(Math.min(...served) > 0, `operations by seed: ${served}`);
+});
