@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { median } from '../src/base/median.ts';
 import { DurableLog } from '../src/journal.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
+import { roundsAsked } from './rounds.ts';
 
 const MIB = 1024 * 1024;
 const ENTRY = randomBytes(64 * 1024);
@@ -19,8 +20,7 @@ const BYTES = 64 * MIB;
 const SMALL_APPENDS = 500;
 const TARGET = { bandwidth: 0.85, written: 1.15, flushes: 1.15 };
 
-const rounds = Number(process.argv[2] ?? 5);
-if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
+const rounds = roundsAsked(5);
 const scratch = scratchDirectory();
 const place = mkdtempSync(join(process.argv[3] ?? scratch.path, 'growing-'));
 const device = execFileSync('stat', ['--format=%Hd:%Ld', place], { encoding: 'utf8' }).trim();

@@ -12,6 +12,7 @@ import { median } from '../src/base/median.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
+import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import { HttpCaller } from './streams/http-caller.ts';
 
 const CALLERS = 1000;
@@ -19,8 +20,7 @@ const RECORD = randomBytes(256);
 const ROUND_MILLIS = 1200;
 const NAMES = Array.from({ length: CALLERS }, (_, position) => `log-${position}`);
 
-const [rounds, transport] = [Number(process.argv[2] ?? 3), process.argv[3] ?? 'auto'];
-if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
+const [rounds, transport] = [roundsAsked(3), process.argv[3] ?? 'auto'];
 
 type Append = () => Promise<unknown>;
 
@@ -102,18 +102,16 @@ async function measure({ pids, callers }: Subject) {
 async function compare(start: () => Promise<readonly [Subject, Subject]>, target: number): Promise<void> {
   try {
     const subjects = await start();
-    const results = subjects.map(() => [] as Awaited<ReturnType<typeof measure>>[]);
-    for (const subject of subjects) await measure(subject); // until the code is compiled
-    // Always in turn, because servers close connections that are idle for some seconds.
-    for (let round = 0; round < rounds; round += 1)
-      for (const [position, subject] of subjects.entries()) results[position]!.push(await measure(subject));
+    // Always in the same order, because servers close connections that are idle for some seconds.
+    const results = await inTurn(subjects, { rounds }, measure);
     for (const [position, { name }] of subjects.entries()) {
       const of = (field: 'rate' | 'serverMicros' | 'callerMicros') =>
         median(results[position]!.map((it) => it[field]))!;
       const cpu = `${of('serverMicros').toFixed(1)} µs of CPU in the servers, ${of('callerMicros').toFixed(1)} in the callers`;
       console.log(`${name}: median ${Math.round(of('rate'))} appends/s, each with ${cpu}`);
     }
-    const ratio = median(results[0]!.map(({ rate }, round) => rate / results[1]![round]!.rate))!;
+    const [rates = [], baseRates = []] = results.map((all) => all.map(({ rate }) => rate));
+    const ratio = medianRatio(rates, baseRates);
     console.log(`ratio ${ratio.toFixed(2)} (target: ${target} at least)\n`);
     if (ratio < target) process.exitCode = 1;
   } finally {

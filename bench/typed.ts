@@ -13,6 +13,7 @@ import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
 import { runLoad } from '../src/tools/load/load.ts';
+import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import machine, { keyOf, SHAPES, type Shape } from './typed/machine.ts';
 
 const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 1.5, warmupSeconds: 0.5 };
@@ -23,8 +24,7 @@ const IDLE_SECONDS = 3;
 const CHANGES_PER_ROUND = 20_000;
 const TYPED = './typed/machine.js';
 
-const rounds = Number(process.argv[2] ?? 5);
-if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
+const rounds = roundsAsked(5);
 
 /** Keys from all over the state, so that the processor's caches do not hold them. */
 let draws = 0;
@@ -32,12 +32,10 @@ const anyKey = (size: number): string => keyOf((Math.imul(++draws, 0x9e3779b1) >
 
 type Measure = () => number | Promise<number>;
 
-/** The medians of both, and of their ratio in each round. A first round, in which the code is compiled, does not count. */
+/** The medians of both, and of their ratio in each round. */
 async function compare(base: Measure, other: Measure): Promise<{ base: number; other: number; ratio: number }> {
-  const pairs: [number, number][] = [];
-  for (let round = 0; round <= rounds; round++) pairs.push([await base(), await other()]);
-  const of = (pick: (pair: [number, number]) => number) => median(pairs.slice(1).map(pick))!;
-  return { base: of(([one]) => one), other: of(([, one]) => one), ratio: of(([left, right]) => right / left) };
+  const [bases = [], others = []] = await inTurn([base, other], { rounds }, (measure) => measure());
+  return { base: median(bases)!, other: median(others)!, ratio: medianRatio(others, bases) };
 }
 
 function report(line: string, isMet: boolean): void {
