@@ -2,6 +2,7 @@
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import type { Table } from '../../ops/web/report-page.ts';
+import type { Latencies } from '../load/latencies.ts';
 import { nameOf, timesAsMuch } from './findings.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
@@ -30,19 +31,19 @@ export const ratiosOf = ({ steps, others }: BenchRun): string[] =>
     return ratios.length === 0 ? [] : [`${nameOf(step, steps)}: writes/s are ${ratios.join(', ')}`];
   });
 
+/** The cells from p50 to max. `alone`: the latencies of the disk alone, to compare with. */
+function latencyCells({ p50, p99, p999, max }: Partial<Latencies>, alone: Partial<Latencies> = {}): string[] {
+  const micros = (value: number | undefined): string => (value === undefined ? '' : formatMicros(value));
+  const times = (value: number | undefined, base: number | undefined): string => timesAsMuch(value ?? 0, base);
+  return [micros(p50), times(p50, alone.p50), micros(p99), times(p99, alone.p99), micros(p999), micros(max)];
+}
+
 function figuresOf(name: string, { result, diskAlone, disk }: BenchReport): string[] {
-  const { p50, p99, p999, max } = result.latencyMicros;
-  const alone = diskAlone?.latencyMicros;
   return [
     name,
     formatCount(result.throughput),
     timesAsMuch(result.throughput, diskAlone?.writesPerSecond),
-    formatMicros(p50),
-    timesAsMuch(p50, alone?.p50),
-    formatMicros(p99),
-    timesAsMuch(p99, alone?.p99),
-    formatMicros(p999),
-    formatMicros(max),
+    ...latencyCells(result.latencyMicros, diskAlone?.latencyMicros),
     disk === null ? '' : (disk.syncsPerThousandEntries / 1000).toFixed(disk.syncsPerThousandEntries < 100 ? 3 : 2),
     disk === null ? '' : formatCount(disk.bytesPerEntry),
   ];
@@ -50,44 +51,12 @@ function figuresOf(name: string, { result, diskAlone, disk }: BenchReport): stri
 
 function readerRow({ reader }: BenchReport): string[][] {
   if (reader === undefined) return [];
-  const { p50, p99, p999, max } = reader.latencyMicros;
-  return [
-    [
-      '  to a reader',
-      '',
-      '',
-      formatMicros(p50),
-      '',
-      formatMicros(p99),
-      '',
-      formatMicros(p999),
-      formatMicros(max),
-      '',
-      '',
-    ],
-  ];
+  return [['  to a reader', '', '', ...latencyCells(reader.latencyMicros), '', '']];
 }
 
 function diskRow({ diskAlone }: BenchReport): string[][] {
   if (diskAlone === null) return [];
-  const { writesPerSecond, latencyMicros } = diskAlone;
-  const { p50, p99, p999, max } = latencyMicros;
-  const micros = (value: number | undefined): string => (value === undefined ? '' : formatMicros(value));
-  return [
-    [
-      'disk alone',
-      formatCount(writesPerSecond),
-      '',
-      micros(p50),
-      '',
-      micros(p99),
-      '',
-      micros(p999),
-      micros(max),
-      '',
-      '',
-    ],
-  ];
+  return [['disk alone', formatCount(diskAlone.writesPerSecond), '', ...latencyCells(diskAlone.latencyMicros), '', '']];
 }
 
 const listOf = (details: readonly (string | null)[]): string => details.filter((detail) => detail !== null).join(', ');
