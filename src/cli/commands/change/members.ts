@@ -53,9 +53,12 @@ const waitSeconds = integer({
   maximum: 600,
   unit: 's',
 });
-const allowZoneRisk = toggle({
-  description: 'Make the change even if the loss of one zone does more harm afterwards.',
-});
+/** The last options of each command that calls `carryOut`. */
+const carrying = {
+  allowZoneRisk: toggle({ description: 'Make the change even if the loss of one zone does more harm afterwards.' }),
+  waitSeconds,
+  json,
+};
 /** Scribes that have all moved look for the workers first. */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
 const nonVoter = 'Where the non-voter listens, started with `scribe --join`';
@@ -119,11 +122,7 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
 }
 
 async function carryOut(
-  settings: Settings<typeof whom> & {
-    readonly allowZoneRisk: boolean;
-    readonly waitSeconds: number;
-    readonly json: boolean;
-  },
+  settings: Settings<typeof whom & typeof carrying>,
   choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
 ): Promise<number> {
   const known = await contacts(settings);
@@ -192,9 +191,7 @@ const addMember = defineCommand({
     ...whom,
     nonVoter: address({ description: `${nonVoter}.` }),
     ...quorumChoice,
-    allowZoneRisk,
-    waitSeconds,
-    json,
+    ...carrying,
   },
   async run(settings) {
     const { nonVoter: where } = settings;
@@ -218,9 +215,7 @@ const removeMember = defineCommand({
     ...whom,
     id: identifier({ description: 'The scribe that leaves.' }),
     ...quorumChoice,
-    allowZoneRisk,
-    waitSeconds,
-    json,
+    ...carrying,
   },
   async run(settings) {
     const { id: scribe } = settings;
@@ -243,9 +238,7 @@ const replaceMember = defineCommand({
     ...whom,
     id: identifier({ description: 'The scribe whose disk is to go.' }),
     nonVoter: address({ description: `${nonVoter}; without it where the old one did.` }),
-    allowZoneRisk,
-    waitSeconds,
-    json,
+    ...carrying,
   },
   async run(settings) {
     const { id: scribe } = settings;
@@ -300,7 +293,7 @@ const setQuorums = defineCommand({
   name: 'quorums',
   summary: 'say how many scribes commit and how many elect, or let majorities decide',
   examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],
-  options: { ...whom, ...quorumChoice, allowZoneRisk, waitSeconds, json },
+  options: { ...whom, ...quorumChoice, ...carrying },
   async run(settings) {
     const quorums = chosenQuorums(settings);
     if (quorums === null) throw badOption('--commit-quorum with --vote-quorum is needed, or --majorities');
