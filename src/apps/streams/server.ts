@@ -3,8 +3,6 @@
 import { type LogService, ScriptoriumError } from '../../service.ts';
 import { STATUS } from '../logs/format/operations.ts';
 import { EXPIRY, STREAM_OPERATION, type StreamOperation } from '../logs/format/streams.ts';
-import { Appender } from './append.ts';
-import { Creator } from './create.ts';
 import { COMMON, METHODS, PREFLIGHT, tailHeaders } from './headers.ts';
 import type { Exchange, Handler } from './http/exchange.ts';
 import { HttpPort, type HttpPortOptions } from './http/port.ts';
@@ -13,6 +11,7 @@ import { Reader } from './read.ts';
 import { absent, malformed, Refusal, refusalOf, refusalOfAnswer } from './refusal.ts';
 import { nameAt, retentionIn } from './request.ts';
 import { StreamStore } from './store.ts';
+import { Appender, Creator } from './write.ts';
 
 export type StreamsServerOptions = HttpPortOptions & {
   readonly service: LogService & { readonly requiredServices?: readonly string[] };
