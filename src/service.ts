@@ -37,7 +37,7 @@ export {
 
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
-export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';
+export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/pack.ts';
 export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
 
 // Bytes

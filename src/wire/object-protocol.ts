@@ -6,7 +6,7 @@ import { ARCHIVE_URL } from './configuration.ts';
 import { HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
 import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, PROOF, type Proof } from './objects.ts';
-import { MAX_PACKS, MAX_PIECE_BLOCKS, PACK_CATALOG } from './packs/pack.ts';
+import { MAX_PACKS, MAX_PIECE_BLOCKS, PACK_CATALOG } from './pack.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
 /** A bundle or a proven snapshot that a scribe has. */

@@ -10,7 +10,7 @@ import {
   sizeInFile,
   trailerOffset,
 } from '../../src/storage/packs/pack-files.ts';
-import { checkPiece, MAX_PACK_BYTES, PACK_BLOCK_BYTES, piecesOf } from '../../src/wire/packs/pack.ts';
+import { checkPiece, MAX_PACK_BYTES, PACK_BLOCK_BYTES, piecesOf } from '../../src/wire/pack.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';

@@ -21,7 +21,7 @@ import {
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
-import { piecesOf } from '../../src/wire/packs/pack.ts';
+import { piecesOf } from '../../src/wire/pack.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 

@@ -1,4 +1,4 @@
-/** Stores packs (see wire/packs/pack.ts) on a quorum of scribes and reads them from any, over links that stay open; and lists what the scribes have. */
+/** Stores packs (see wire/pack.ts) on a quorum of scribes and reads them from any, over links that stay open; and lists what the scribes have. */
 
 import { pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -17,7 +17,7 @@ import {
   type Piece,
   piecesOf,
   sizeOf,
-} from '../../wire/packs/pack.ts';
+} from '../../wire/pack.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 

@@ -13,7 +13,7 @@ import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/packs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { protocolOfServer, whoIsBehind } from '../../net/status/protocols.ts';
-import { NO_CATALOG, type PackCatalog } from '../../wire/packs/pack.ts';
+import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';

@@ -9,7 +9,7 @@ import type { ArchiveSetting, Batch, Configuration, EntryId, Index, MemoryUse } 
 import type { PackStore } from '../../net/rpc/packs.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
-import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LogService } from '../client/log-service.ts';
 

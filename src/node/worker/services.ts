@@ -10,7 +10,7 @@ import { listSnapshots } from '../../net/rpc/snapshots.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
-import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { PackCatalog } from '../../wire/pack.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';

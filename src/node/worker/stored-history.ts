@@ -7,7 +7,7 @@ import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
 import { listPacks, readPack } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
-import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import { whyDistrusted } from './code/bundles.ts';

@@ -13,7 +13,7 @@ import type { Index } from '../../core/types.ts';
 import type { ServiceFinding, ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
-import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { PackCatalog } from '../../wire/pack.ts';
 import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from './service.ts';
 
 const RESTART_MILLIS = 1000;

@@ -20,7 +20,7 @@ import {
   type PackName,
   type Piece,
   SUM_BYTES,
-} from '../../wire/packs/pack.ts';
+} from '../../wire/pack.ts';
 import { cannotMake } from '../file-errors.ts';
 import { NewFile, syncFolder, UNFINISHED } from './new-file.ts';
 

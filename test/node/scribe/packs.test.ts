@@ -20,7 +20,7 @@ import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-
 import { packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { PACK_BLOCK_BYTES } from '../../../src/wire/packs/pack.ts';
+import { PACK_BLOCK_BYTES } from '../../../src/wire/pack.ts';
 import { createRig } from '../../harness/cluster.ts';
 
 /** All clusters share one event loop, whose delays must not cost a leader its place. */

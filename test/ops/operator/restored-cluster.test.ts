@@ -16,7 +16,7 @@ import { readSnapshotFile, writeSnapshotFile } from '../../../src/ops/operator/f
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
-import { checkPiece, piecesOf } from '../../../src/wire/packs/pack.ts';
+import { checkPiece, piecesOf } from '../../../src/wire/pack.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { bitFlips, prefixes } from '../../wire/frames.ts';

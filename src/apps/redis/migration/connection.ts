@@ -1,6 +1,7 @@
-/** A connection to any Redis server, for keys and values of any bytes. It is never opened again, so nothing is executed twice. */
+/** A connection to any Redis server, for keys and values of any bytes. */
 import type { Socket } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../../../service.ts';
+import { RespConnection } from '../../resp/connection.ts';
 import { command } from '../../resp/encode.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';
 import type { Endpoint } from './endpoint.ts';
@@ -10,31 +11,17 @@ export type Words = readonly (string | Uint8Array)[];
 /** As long as Redis itself waits for the other end of a replication link. */
 export const SILENCE_MILLIS = 60_000;
 
-interface Batch {
-  readonly commands: readonly Words[];
-  readonly replies: unknown[];
-  resolve(replies: unknown[]): void;
-  reject(error: Error): void;
-}
-
-export class Connection {
+export class Connection extends RespConnection<unknown> {
   readonly name: string;
   readonly #socket: Socket;
-  readonly #batches: Batch[] = [];
-  #failure: Error | null = null;
+  #unanswered = 0;
 
   /** Failures show in the first call. */
   constructor({ name, credentials, dial }: Endpoint) {
-    this.name = name;
     const socket = dial();
-    this.#socket = socket;
-    const lost = ({ message }: Error): void => this.close(unreachable(name, message));
-    socket.on(
-      'data',
-      binaryReplyParser((reply) => this.#take(reply), lost),
-    );
-    socket.on('error', lost).on('close', () => lost(new Error('it closed the connection')));
-    socket.on('timeout', () => lost(new Error('it does not answer')));
+    super(socket, binaryReplyParser, (why) => unreachable(name, why));
+    this.name = name;
+    this.#socket = socket.on('timeout', () => this.close(unreachable(name, 'it does not answer')));
     if (credentials.length > 0) this.call('AUTH', ...credentials).catch(() => {});
   }
 
@@ -44,13 +31,16 @@ export class Connection {
   }
 
   /** Sends all commands at once. Rejects with UNREACHABLE, or if any is refused; the others are executed nevertheless. */
-  pipeline(commands: readonly Words[]): Promise<unknown[]> {
-    if (this.#failure !== null) return Promise.reject(this.#failure);
-    if (commands.length === 0) return Promise.resolve([]);
-    this.#socket.setTimeout(SILENCE_MILLIS).cork();
-    for (const words of commands) this.#socket.write(command(...words));
-    this.#socket.uncork();
-    return new Promise((resolve, reject) => this.#batches.push({ commands, replies: [], resolve, reject }));
+  async pipeline(commands: readonly Words[]): Promise<unknown[]> {
+    if (commands.length === 0) return [];
+    this.#unanswered++;
+    this.#socket.setTimeout(SILENCE_MILLIS);
+    const requests = Buffer.concat(commands.map((words) => command(...words)));
+    return await this.send(requests, commands.length, (reply, position) => {
+      const error = refusal(this.name, commands[position]!, reply);
+      if (commands[position]![0] === 'AUTH') this.close(error);
+      return error;
+    }).finally(() => --this.#unanswered === 0 && this.#socket.setTimeout(0));
   }
 
   /** Names are in lower case, also those of the commands of modules. */
@@ -63,29 +53,6 @@ export class Connection {
   async keyCounts(): Promise<ReadonlyMap<number, number>> {
     const lines = [...(await this.info('keyspace'))];
     return new Map(lines.map(([name, value]) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(value)?.[1])]));
-  }
-
-  /** Calls reject with `reason` from now on, also those that wait. */
-  close(reason: Error = unreachable(this.name, 'the connection was closed')): void {
-    this.#failure ??= reason;
-    this.#socket.destroy();
-    for (const { reject } of this.#batches.splice(0)) reject(this.#failure);
-  }
-
-  #take(reply: unknown): void {
-    const [batch] = this.#batches;
-    if (batch === undefined) throw new Error(`it sent ${reply} unasked`);
-    const { commands, replies } = batch;
-    if (replies.push(reply) < commands.length) return;
-    this.#batches.shift();
-    if (this.#batches.length === 0) this.#socket.setTimeout(0);
-    const failed = replies.findIndex((each) => each instanceof Error);
-    if (failed < 0) batch.resolve(replies);
-    else {
-      const error = refusal(this.name, commands[failed] as Words, replies[failed] as Error);
-      batch.reject(error);
-      if (commands[failed]?.[0] === 'AUTH') this.close(error);
-    }
   }
 }
 

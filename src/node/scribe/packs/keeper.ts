@@ -4,7 +4,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { Index } from '../../../core/types.ts';
 import type { PackFiles } from '../../../storage/packs/pack-files.ts';
-import { deadBy, MAX_PACKS, type PackCatalog, type Piece } from '../../../wire/packs/pack.ts';
+import { deadBy, MAX_PACKS, type PackCatalog, type Piece } from '../../../wire/pack.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
 /** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */

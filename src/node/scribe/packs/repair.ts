@@ -15,7 +15,7 @@ import {
 } from '../../../net/rpc/packs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import type { PacksStatus } from '../../../net/status/status.ts';
-import type { Piece } from '../../../wire/packs/pack.ts';
+import type { Piece } from '../../../wire/pack.ts';
 import { type RepairOptions, RepairRounds } from '../repair-rounds.ts';
 import type { PackKeeper } from './keeper.ts';
 

@@ -2,7 +2,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveReport, PackAnswer, PackCall } from '../../../wire/object-protocol.ts';
-import { checkPiece, type Piece } from '../../../wire/packs/pack.ts';
+import { checkPiece, type Piece } from '../../../wire/pack.ts';
 import type { PackKeeper } from './keeper.ts';
 
 /** A writer that sends nothing for this long has given up. */

@@ -7,7 +7,7 @@ import { checkAdjacent, decodeBatches } from '../../../wire/batch/batch.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 import { bytes, custom, repeated, rest, struct, u32, u64 } from '../../../wire/codec.ts';
 import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
-import { MAX_PACK_BYTES, MAX_PACKS, PACK_IDS, type PackCatalog } from '../../../wire/packs/pack.ts';
+import { MAX_PACK_BYTES, MAX_PACKS, PACK_IDS, type PackCatalog } from '../../../wire/pack.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 

@@ -13,7 +13,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
-import { copierOf, sizeOf } from '../../../wire/packs/pack.ts';
+import { copierOf, sizeOf } from '../../../wire/pack.ts';
 import type { ArchiveKey } from './key.ts';
 
 export const HEAD_BYTES = 32;

@@ -2,7 +2,7 @@
  * What retention deletes. Pure. Everything hangs on one snapshot, the base: the newest that is at least as old as the time that
  * must stay restorable. Only what the base replaces goes. Bundles never go, since a later deploy may return to any of them.
  */
-import { deadBy } from '../../../wire/packs/pack.ts';
+import { deadBy } from '../../../wire/pack.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
 import { packKey, type SnapshotName, segmentKey, snapshotKey, uploadOf } from '../format/names.ts';
 import type { Listing } from './spans.ts';

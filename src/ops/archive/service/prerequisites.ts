@@ -4,7 +4,7 @@ import { allEnded } from '../../../base/all-ended.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
-import { deadBy, type PackCatalog } from '../../../wire/packs/pack.ts';
+import { deadBy, type PackCatalog } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotPacks } from '../format/contents.ts';

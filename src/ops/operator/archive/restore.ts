@@ -18,7 +18,7 @@ import {
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
-import { checkPiece, deadBy, piecesOf } from '../../../wire/packs/pack.ts';
+import { checkPiece, deadBy, piecesOf } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';

@@ -2,7 +2,7 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { MachineCode } from '../../../core/types.ts';
-import { deadBy } from '../../../wire/packs/pack.ts';
+import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import { type SegmentName, type SnapshotName, segmentKey, snapshotKey } from '../../archive/format/names.ts';

@@ -12,7 +12,7 @@ import { type Asked, askEach, withConnection } from '../../../net/rpc/status-que
 import type { Access } from '../../../net/security.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
-import type { PackProgress } from '../../../wire/packs/pack.ts';
+import type { PackProgress } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { writeSnapshotFile } from '../files/snapshot-file.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';

@@ -20,7 +20,7 @@ import {
   type PackSource,
   type Piece,
   withProgress,
-} from '../../../wire/packs/pack.ts';
+} from '../../../wire/pack.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import { createFile } from './directories.ts';
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cannotMake } from '../../../storage/file-errors.ts';
-import type { PackProgress } from '../../../wire/packs/pack.ts';
+import type { PackProgress } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../archive/restore.ts';
 import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';

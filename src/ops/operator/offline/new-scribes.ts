@@ -6,7 +6,7 @@ import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { PackFiles } from '../../../storage/packs/pack-files.ts';
 import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
-import { type PackSource, withSumsOf } from '../../../wire/packs/pack.ts';
+import { type PackSource, withSumsOf } from '../../../wire/pack.ts';
 import { type ClusterFile, type FormatOptions, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { OfflineJournal } from './offline-journal.ts';

@@ -2,7 +2,7 @@
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { findPacks, newestCatalog, ownDisk, salvagePack } from '../../../net/rpc/packs.ts';
 import { PackFiles } from '../../../storage/packs/pack-files.ts';
-import { type PackProgress, type PackSource, withProgress, withSumsOf } from '../../../wire/packs/pack.ts';
+import { type PackProgress, type PackSource, withProgress, withSumsOf } from '../../../wire/pack.ts';
 
 /** Reads every pack. The scribe may be running. Resolves with their number, and the ids of the damaged ones. */
 export async function verifyPacks(directory: string, clusterId: string): Promise<{ held: number; damaged: number[] }> {

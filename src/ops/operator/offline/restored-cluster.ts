@@ -2,7 +2,7 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ScribeId } from '../../../core/types.ts';
-import { type PackProgress, withProgress } from '../../../wire/packs/pack.ts';
+import { type PackProgress, withProgress } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type ClusterFile, type FormatOptions, firstEntry, firstMembers } from '../files/cluster-file.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';

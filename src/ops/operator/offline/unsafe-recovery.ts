@@ -28,7 +28,7 @@ import { Journal } from '../../../storage/journal.ts';
 import type { JournalIdentity } from '../../../storage/journal-types.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { decodeBatches, encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
-import type { PackProgress } from '../../../wire/packs/pack.ts';
+import type { PackProgress } from '../../../wire/pack.ts';
 import { inOldestProtocol } from '../../../wire/protocols.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { makeDirectory } from '../files/directories.ts';

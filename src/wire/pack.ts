@@ -5,11 +5,11 @@
  *    a piece: u32 size of the pack; u32 first block; u32 number of blocks; u32 checksum of each block; the blocks
  */
 
-import { crc32c } from '../../base/addon/addon.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
-import { u32At } from '../byte-reader.ts';
-import { ByteWriter, putU32 } from '../byte-writer.ts';
-import { type Codec, list, struct, u32, u64 } from '../codec.ts';
+import { crc32c } from '../base/addon/addon.ts';
+import { ScriptoriumError } from '../base/errors.ts';
+import { u32At } from './byte-reader.ts';
+import { ByteWriter, putU32 } from './byte-writer.ts';
+import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 export const PACK_BLOCK_BYTES = 16 * 1024;
 export const MAX_PACK_BYTES = 64 * 1024 * 1024;

@@ -1,0 +1,59 @@
+/** A connection to a Redis server that matches replies to pipelined requests. It is never opened again, so nothing is executed twice. */
+import type { Socket } from 'node:net';
+
+type Parser<Reply> = (take: (reply: Reply) => void, failed: (error: Error) => void) => (bytes: Buffer) => void;
+/** Makes the error of a call from the first error among its replies. */
+type Refusal = (reply: Error, position: number) => Error;
+
+interface Call<Reply> {
+  readonly count: number;
+  readonly replies: Reply[];
+  readonly refusal: Refusal;
+  resolve(replies: Reply[]): void;
+  reject(error: Error): void;
+}
+
+export class RespConnection<Reply> {
+  readonly #socket: Socket;
+  readonly #calls: Call<Reply>[] = [];
+  readonly #lost: (why: string) => Error;
+  #failure: Error | null = null;
+
+  /** `lost` makes the error for the calls that the end of the connection leaves unanswered. */
+  constructor(socket: Socket, parser: Parser<Reply>, lost: (why: string) => Error) {
+    this.#socket = socket;
+    this.#lost = lost;
+    const failed = ({ message }: Error): void => this.close(lost(message));
+    const parse = parser((reply) => this.#take(reply), failed);
+    socket.on('data', parse).on('error', failed);
+    socket.on('close', () => this.close(lost('it closed the connection')));
+  }
+
+  /** Sends `count` encoded commands, and resolves with their replies. All requests of one tick leave together. */
+  send(requests: Uint8Array, count: number, refusal: Refusal): Promise<Reply[]> {
+    if (this.#failure !== null) return Promise.reject(this.#failure);
+    if (this.#socket.writableCorked === 0) {
+      this.#socket.cork();
+      process.nextTick(() => this.#socket.uncork());
+    }
+    this.#socket.write(requests);
+    return new Promise((resolve, reject) => this.#calls.push({ count, replies: [], refusal, resolve, reject }));
+  }
+
+  /** Calls reject with `reason` from now on, also those that wait. */
+  close(reason = this.#lost('the connection was closed')): void {
+    this.#failure ??= reason;
+    this.#socket.destroy();
+    for (const { reject } of this.#calls.splice(0)) reject(this.#failure);
+  }
+
+  #take(reply: Reply): void {
+    const [call] = this.#calls;
+    if (call === undefined) this.close(this.#lost(`it sent ${reply} unasked`));
+    if (call === undefined || call.replies.push(reply) < call.count) return;
+    this.#calls.shift();
+    const failed = call.replies.findIndex((each) => each instanceof Error);
+    if (failed < 0) call.resolve(call.replies);
+    else call.reject(call.refusal(call.replies[failed] as Error, failed));
+  }
+}
