@@ -1,17 +1,21 @@
 /** Messages between peers: what is encoded comes back, and what no honest peer could say does not come in. */
+
 import assert from 'node:assert/strict';
-import { describe, it } from 'node:test';
+import { describe, it, test } from 'node:test';
 import fc from 'fast-check';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { MAX_FRAME_BYTES, MAX_INTEGER } from '../../src/core/limits.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
 import type { Configuration } from '../../src/core/types.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage, framesBatches } from '../../src/wire/message.ts';
+import { budget } from '../harness/tier.ts';
 import { message, messages } from './arbitraries.ts';
 import { forge, headBytesOf, resealed } from './frames.ts';
-import { BATCHES, MESSAGES } from './samples.ts';
+import { BATCHES, MESSAGES, SAMPLES } from './samples.ts';
 
 const BAD_FRAME = { code: 'BAD_FRAME' };
 const BAD_BATCH = { code: 'BAD_BATCH' };
@@ -218,3 +222,39 @@ function assertCanonical(frame: Buffer): void {
   }
   assert.deepEqual(Buffer.from(encodeMessage(decoded)), frame);
 }
+
+// Frames that somebody has made to do harm: the lengths and the checksum are right, and the fields are not. Whatever is in
+// them, they are read or refused, and nothing else happens. `npm run soak` tries a million of them.
+
+const FRAMES = budget(50_000, 1_000_000);
+const SEED = 19;
+/** Values at which lengths, counts and numbers turn. */
+const EDGES = [0, 1, 0x7f, 0x80, 0xff];
+
+function distort(frame: Uint8Array, random: Random): Uint8Array {
+  const bytes = Buffer.from(frame);
+  const headBytes = bytes.readUInt32LE(4);
+  for (let changes = random.integer(1, 5); changes > 0; changes -= 1) {
+    const at = random.chance(0.1) ? 8 : random.integer(FRAME_HEADER_BYTES, Math.max(headBytes, FRAME_HEADER_BYTES + 1));
+    if (at < bytes.length) bytes[at] = random.chance(0.5) ? random.pick(EDGES) : random.integer(0, 256);
+  }
+  bytes.writeUInt32LE(crc32c(bytes, 4, headBytes), 0);
+  return bytes;
+}
+
+test(`N03 N05 N20: ${FRAMES} hostile frames are read or refused`, (context) => {
+  const random = new Random(SEED);
+  let refused = 0;
+  for (let count = 0; count < FRAMES; count += 1) {
+    const { name, frame, decode } = random.pick(SAMPLES);
+    const hostile = distort(frame, random);
+    try {
+      decode(hostile);
+    } catch (error) {
+      const text = Buffer.from(hostile).toString('hex');
+      assert.ok(isScriptoriumError(error), `${name} ${text}: ${(error as Error).stack}`);
+      refused += 1;
+    }
+  }
+  context.diagnostic(`refused ${refused}`);
+});
