@@ -1,5 +1,5 @@
 /** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
-
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
@@ -120,8 +120,6 @@ test('no test is switched off, or left to the soak', () => {
 });
 
 // The checker itself: every rule is shown a breach it must name and a lookalike it must leave alone.
-
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 
 const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
   ['an arrow the wrong way', { 'core/a.ts': "import { b } from '../wire/b.ts';\n" }, /core may not import wire/],

@@ -268,7 +268,7 @@ const waitMillisOf = ({ expiry, expiryValue }: Description): number =>
   expiry === EXPIRY.ttl ? Math.min(WAIT_MILLIS.max, Math.max(WAIT_MILLIS.min, expiryValue * 500)) : WAIT_MILLIS.max;
 
 /** Whether events carry the bytes of such a stream as they are, and not in base64. */
-export function isText({ contentType }: Description): boolean {
+function isText({ contentType }: Description): boolean {
   const mediaType = mediaTypeOf(contentType);
   return mediaType === JSON_TYPE || mediaType.startsWith('text/');
 }
