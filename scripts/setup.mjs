@@ -67,7 +67,8 @@ function nativeFingerprint(sources) {
 }
 
 /** The files that `binding.gyp` compiles. `build/` may also hold objects of sources that were renamed or deleted. */
-const compiledSources = () => readFileSync(join(ROOT, 'binding.gyp'), 'utf8').match(/(?<=')native\/\S+\.cc(?=')/g);
+const compiledSources = () =>
+  readFileSync(join(ROOT, 'binding.gyp'), 'utf8').match(/(?<=')native\/\S+\.cc(?=')/g) ?? [];
 
 const isInstalled = (tool) => canRun(tool, ['--version']);
 

@@ -111,6 +111,7 @@ export abstract class BareWorker implements LogService {
   #contacts: readonly string[];
   #fail: (cause: unknown) => void = () => {};
   #current: WorkerIncarnation | null = null;
+  #lastRequired: readonly string[] = [];
   readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
@@ -197,9 +198,9 @@ export abstract class BareWorker implements LogService {
     }
   }
 
-  /** The names of the services that the state machine requires; none while it is being rebuilt. */
+  /** The names of the services that the state machine requires; while it is being rebuilt, those that it did. */
   get requiredServices(): readonly string[] {
-    return this.#current?.host.requiredServices ?? [];
+    return this.#current?.host.requiredServices ?? this.#lastRequired;
   }
 
   /** @internal */
@@ -444,6 +445,7 @@ export abstract class BareWorker implements LogService {
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;
     this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.members?.scribeAddresses ?? [])])];
+    this.#lastRequired = this.requiredServices;
     this.#current = null;
     if (this.#stopping !== null) return;
     this.metrics.restarts += 1;
