@@ -19,6 +19,7 @@ import { isNamed, NAMES, onlyComputes, RUNS, startOrderOf, tierOf, usesRegistry 
 const FILE_TIMEOUT_MILLIS = 900_000;
 /** At the lowest priority, a file may have to wait for all others. */
 const IDLE_TIMEOUT_MILLIS = 3_600_000;
+const REPEATED_LINES = 12;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 
 const { values, positionals } = parseArgs({
@@ -31,7 +32,7 @@ const { values, positionals } = parseArgs({
 });
 const isSoak = values.tier === 'soak';
 const totals = { passed: 0, failed: 0, skipped: 0 };
-const failedFiles = [];
+const failures = new Map();
 
 function refuse(why) {
   say(why);
@@ -82,12 +83,22 @@ async function runFile(file, prefix) {
 
 function report(file, result, seconds) {
   for (const key of Object.keys(totals)) totals[key] += result[key];
-  if (result.failed > 0) failedFiles.push(file);
   console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${seconds.toFixed(1)} s`);
   const lines = result.output.split('\n');
   // Each skipped test says why, so that nobody takes it for passed.
   const isShown = (line) => (values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
-  for (const line of lines.filter(isShown)) console.log(`    ${line}`);
+  const shown = lines.filter(isShown).map((line) => `    ${line}`);
+  for (const line of shown) console.log(line);
+  if (result.failed > 0)
+    failures.set(
+      file,
+      shown.slice(
+        Math.max(
+          0,
+          shown.findIndex((line) => line.includes('✖')),
+        ),
+      ),
+    );
 }
 
 /** Takes files from the queues, the first queue first, until all are empty. */
@@ -108,7 +119,9 @@ const queues = [files.filter((file) => !onlyComputes(file)), computing];
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
 const slots = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : [])];
 await Promise.all(slots.map((slot) => runSlot(...slot)));
-if (failedFiles.length > 0) console.log(`\nto run again: npm test -- ${failedFiles.join(' ')}`);
+// A log of CI may keep only its end.
+for (const [file, lines] of failures) console.log(`\n${file} failed:\n${lines.slice(0, REPEATED_LINES).join('\n')}`);
+if (failures.size > 0) console.log(`\nto run again: npm test -- ${[...failures.keys()].join(' ')}`);
 console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);
 console.log(`${totals.passed} passed, ${totals.failed} failed`);
 process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;

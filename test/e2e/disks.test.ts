@@ -125,8 +125,10 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   };
   // More than its one segment holds: the other two acknowledge.
   for (let position = 0; position < VALUES; position += 1) await set(position);
-  const full = await cluster.scribeStatus('c');
-  assert.equal(full?.noSpace, true);
+  const full = await until('c to run out of space', async () => {
+    const status = await cluster.scribeStatus('c');
+    return status?.noSpace === true ? status : undefined;
+  });
   assert.equal(full.state, 'ok');
   const { tailIndex } = (await cluster.workerStatus((await cluster.leader()).id))!;
   assert.ok(full.durableIndex < tailIndex, 'its log stands still');
@@ -139,6 +141,7 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
     const status = await cluster.scribeStatus('c');
     return status !== undefined && status.term > full.term && status.leader?.workerId === again.id ? true : undefined;
   });
+  await checkAll(); // the first entry of the new term is committed now, which takes both of the others
   // With one of the others gone it is needed: for reads it is enough, for writes not before there is room.
   await cluster.process('a').killHard();
   await checkAll();
