@@ -116,15 +116,13 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   let redis = await RedisClient.connect((await cluster.leader()).redis);
 
   const value = 'x'.repeat(VALUE_BYTES);
-  const set = async (position: number): Promise<void> => {
-    assert.equal(await redis.call('SET', `key:${position}`, value), 'OK');
-  };
   const checkAll = async (): Promise<void> => {
     for (let position = 0; position < VALUES; position += 1)
       assert.equal(await redis.call('STRLEN', `key:${position}`), VALUE_BYTES);
   };
   // More than its one segment holds: the other two acknowledge.
-  for (let position = 0; position < VALUES; position += 1) await set(position);
+  for (let position = 0; position < VALUES; position += 1)
+    assert.equal(await redis.call('SET', `key:${position}`, value), 'OK');
   const full = await until('c to run out of space', async () => {
     const status = await cluster.scribeStatus('c');
     return status?.noSpace === true ? status : undefined;
@@ -145,9 +143,12 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   // With one of the others gone it is needed: for reads it is enough, for writes not before there is room.
   await cluster.process('a').killHard();
   await checkAll();
-  const waiting = set(VALUES);
+  // On a slow disk, a new segment takes longer than the Redis port lets a command wait.
+  await using client = await Client.connect({ workers: [again.address] });
+  const command = encodeCommand(['set', `key:${VALUES}`, value].map((word) => Buffer.from(word)));
+  const waiting = client.propose(command, { deadlineMillis: 120_000 });
   rmSync(ballast);
-  await waiting;
+  assert.equal(Buffer.from((await waiting).result).toString(), '+OK\r\n');
   await until('c to catch up', async () => {
     const leader = await cluster.workerStatus(again.id);
     const scribe = await cluster.scribeStatus('c');
