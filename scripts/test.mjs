@@ -19,6 +19,7 @@ import { isNamed, NAMES, onlyComputes, RUNS, startOrderOf, tierOf, usesRegistry 
 const FILE_TIMEOUT_MILLIS = 900_000;
 /** At the lowest priority, a file may have to wait for all others. */
 const IDLE_TIMEOUT_MILLIS = 3_600_000;
+/** So many lines of each failure are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_LINES = 12;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 
@@ -89,16 +90,9 @@ function report(file, result, seconds) {
   const isShown = (line) => (values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
   const shown = lines.filter(isShown).map((line) => `    ${line}`);
   for (const line of shown) console.log(line);
-  if (result.failed > 0)
-    failures.set(
-      file,
-      shown.slice(
-        Math.max(
-          0,
-          shown.findIndex((line) => line.includes('✖')),
-        ),
-      ),
-    );
+  if (result.failed === 0) return;
+  const firstFailure = shown.findIndex((line) => line.includes('✖'));
+  failures.set(file, shown.slice(Math.max(0, firstFailure)).slice(0, REPEATED_LINES));
 }
 
 /** Takes files from the queues, the first queue first, until all are empty. */
@@ -119,8 +113,7 @@ const queues = [files.filter((file) => !onlyComputes(file)), computing];
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
 const slots = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : [])];
 await Promise.all(slots.map((slot) => runSlot(...slot)));
-// A log of CI may keep only its end.
-for (const [file, lines] of failures) console.log(`\n${file} failed:\n${lines.slice(0, REPEATED_LINES).join('\n')}`);
+for (const [file, lines] of failures) console.log(`\n${file} failed:\n${lines.join('\n')}`);
 if (failures.size > 0) console.log(`\nto run again: npm test -- ${[...failures.keys()].join(' ')}`);
 console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);
 console.log(`${totals.passed} passed, ${totals.failed} failed`);
