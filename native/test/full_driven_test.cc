@@ -203,7 +203,12 @@ TEST("S27: a full disk keeps room for votes and for whatever frees space, howeve
     journal = MustOpen(disk, scratch, setting, durable);
     DriveUntil(*journal, [&] { return disk.latch().holds(); });
     CHECK_CODE(journal->Append(Batches(*journal, 1)).status(), Code::kNoSpace);
-    keep(journal->SaveHardState(0, {12, Incarnation(1)}));
+    disk.list_latch().Shut();
+    const Result<uint64_t> vote = journal->SaveHardState(0, {12, Incarnation(1)});
+    if (journal->event_descriptor() < 0) DriveUntil(*journal, [&] { return disk.list_latch().holds(); });
+    CHECK_OK(journal->blocked_on_space());
+    disk.list_latch().Open();
+    keep(vote);
     disk.latch().Open();
     CHECK_OK(journal->Close());
   }

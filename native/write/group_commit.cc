@@ -488,7 +488,9 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  return waits_for_segment_ && !space_.is_short() ? segments_.space() : space_.shortage();
+  // The writer also waits for a moment while it opens a segment that exists. A full disk does not hold that up.
+  const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
+  return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }
 
 Status GroupCommit::failure() const {

@@ -64,6 +64,11 @@ Status SegmentStore::space() const {
   return space_.shortage();
 }
 
+Status SegmentStore::SpaceToOpen(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  return headers_.contains(number) && number != unopened_ ? Status() : space_.shortage();
+}
+
 void SegmentStore::OnSpace(std::function<void()> callback) {
   std::lock_guard lock(mutex_);
   on_space_ = std::move(callback);

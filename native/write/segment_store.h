@@ -64,6 +64,8 @@ class SegmentStore {
   // Returns OK, or why no new segment can be made. When this changes, OnSpace()'s callback is called, on any thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
+  // Like space(), but OK if segment `number` exists and nothing has kept it from being opened.
+  Status SpaceToOpen(uint64_t number) const;
   bool AnyBelow(uint64_t number) const;
   // Only the writer calls OpenForWriting(). It fails if a file that is still needed has disappeared from the directory.
   struct Writable {

@@ -55,6 +55,8 @@ class FullDisk final : public FileSystem {
   Latch& latch() { return latch_; }
   // Where it comes by before it writes zeros, on a disk that `copies`.
   Latch& zeros_latch() { return zeros_latch_; }
+  // Where the writer comes by while it opens a segment.
+  Latch& list_latch() { return list_latch_; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
     if (path.ends_with(kWitnessName)) latch_.Pass();
@@ -64,7 +66,10 @@ class FullDisk final : public FileSystem {
     if (!opened.ok() || (mode != OpenMode::kCreateOrReplace && !copies_ && !is_free_segment)) return opened;
     return std::unique_ptr<File>(std::make_unique<FullFile>(*this, std::move(opened.value())));
   }
-  Result<std::vector<std::string>> List(const std::string& directory) override { return disk_.List(directory); }
+  Result<std::vector<std::string>> List(const std::string& directory) override {
+    list_latch_.Pass();
+    return disk_.List(directory);
+  }
   Status MakeDirectory(const std::string& directory) override { return disk_.MakeDirectory(directory); }
   Status SyncDirectory(const std::string& directory) override { return disk_.SyncDirectory(directory); }
   Status Rename(const std::string& from, const std::string& to) override { return disk_.Rename(from, to); }
@@ -116,6 +121,7 @@ class FullDisk final : public FileSystem {
   std::atomic<int> fill_at_{0};
   Latch latch_;
   Latch zeros_latch_;
+  Latch list_latch_;
 };
 
 }  // namespace scriptorium::test
