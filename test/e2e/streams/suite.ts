@@ -1,9 +1,14 @@
 /** The public conformance suite, as vitest runs it for conformance.test.ts. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runConformanceTests } from '@durable-streams/server-conformance-tests';
 
 // The suite names its streams after the millisecond, and two runs share a cluster: one gets the even ones, one the odd.
 const { now } = Date;
 const parity = Number(process.env.STREAMS_PARITY);
 Date.now = () => Math.floor(now() / 2) * 2 + parity;
+
+// One test computes for so long that the server may close an idle connection. The client must see that before it uses one.
+const { fetch } = globalThis;
+globalThis.fetch = (...request) => nextTurn().then(() => nextTurn().then(() => fetch(...request)));
 
 runConformanceTests({ baseUrl: process.env.STREAMS_URL as string });
