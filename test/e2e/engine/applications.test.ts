@@ -27,7 +27,7 @@ const HAS_CELERY = process.env.CI !== undefined || spawnSync(PYTHON, ['-c', 'imp
 test('applications of Redis go on when the leader is killed', NEEDS_REDIS, async (context) => {
   const sentinels = await freePorts(2);
   const flagsOf = (id: string) => ['--sentinel', `127.0.0.1:${sentinels[id === 'w1' ? 0 : 1]}`];
-  await withCluster(withEngine({ flagsOf, workerFlags: ['--election-timeout-millis', '3000'] }), async (cluster) => {
+  await withCluster(withEngine({ flagsOf }), async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const steps = new Map([...OF_NODE, ...(HAS_CELERY ? ['celery'] : [])].map((name) => [name, 0]));
     const programs: ChildProcess[] = [];

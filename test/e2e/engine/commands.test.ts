@@ -61,7 +61,7 @@ const logWasDropped = (cluster: Cluster, after: number): Promise<number> =>
   });
 
 test('Redis servers behind the log', NEEDS_REDIS, (context) =>
-  withCluster(withEngine({ workerFlags: ['--election-timeout-millis', '1500'] }), async (cluster) => {
+  withCluster(withEngine(), async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const direct = await RedisClient.connect(leader.redis);
     const passed = await RedisClient.connect(follower.redis);
