@@ -19,8 +19,8 @@ import { isNamed, NAMES, onlyComputes, RUNS, startOrderOf, tierOf, usesRegistry 
 const FILE_TIMEOUT_MILLIS = 900_000;
 /** At the lowest priority, a file may have to wait for all others. */
 const IDLE_TIMEOUT_MILLIS = 3_600_000;
-/** So many lines of each failure are repeated at the end, since a log of CI may keep only its end. */
-const REPEATED_LINES = 12;
+/** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
+const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 
 const { values, positionals } = parseArgs({
@@ -91,8 +91,9 @@ function report(file, result, seconds) {
   const shown = lines.filter(isShown).map((line) => `    ${line}`);
   for (const line of shown) console.log(line);
   if (result.failed === 0) return;
-  const firstFailure = shown.findIndex((line) => line.includes('✖'));
-  failures.set(file, shown.slice(Math.max(0, firstFailure)).slice(0, REPEATED_LINES));
+  const firstFailure = lines.findIndex((line) => line.includes('✖'));
+  const telling = lines.slice(Math.max(0, firstFailure)).filter((line) => !/^\s*(at .*\bnode:|ok - |$)/.test(line));
+  failures.set(file, telling.map((line) => `  ${line.trim()}`).join('\n'));
 }
 
 /** Takes files from the queues, the first queue first, until all are empty. */
@@ -113,7 +114,8 @@ const queues = [files.filter((file) => !onlyComputes(file)), computing];
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
 const slots = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : [])];
 await Promise.all(slots.map((slot) => runSlot(...slot)));
-for (const [file, lines] of failures) console.log(`\n${file} failed:\n${lines.join('\n')}`);
+for (const [file, text] of failures)
+  console.log(`\n${file} failed:\n${text.slice(0, REPEATED_CHARACTERS / failures.size)}`);
 if (failures.size > 0) console.log(`\nto run again: npm test -- ${[...failures.keys()].join(' ')}`);
 console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);
 console.log(`${totals.passed} passed, ${totals.failed} failed`);
