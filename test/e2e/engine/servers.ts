@@ -19,10 +19,10 @@ export const NEEDS_REDIS = { skip: missing(REDIS_SERVER) };
 export const SOURCES = join(ROOT, 'test', 'e2e', 'engine');
 
 /** An election ends every connection of a Redis client, so a machine that stalls must not cause one. */
-const PATIENT = ['--election-timeout-millis', '3000'];
+const LONG_TIMEOUT = ['--election-timeout-millis', '3000'];
 
 /** Three scribes and two workers. Their servers allow `DEBUG`. */
-export const withEngine = ({ workerFlags = PATIENT, ...options }: ClusterOptions = {}): ClusterOptions => ({
+export const withEngine = ({ workerFlags = LONG_TIMEOUT, ...options }: ClusterOptions = {}): ClusterOptions => ({
   workers: 2,
   ...options,
   workerFlags: ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'debug.conf'), ...workerFlags],
