@@ -124,7 +124,7 @@ async function buildSimulatedEngine() {
   const config = readFileSync(join(ROOT, 'build', 'config.gypi'), 'utf8').replace(/^#.*$/gm, '');
   const { nodedir } = JSON.parse(config).variables;
   const objects = join(ROOT, 'build', 'Release', 'obj.target', 'scriptorium');
-  const shared = compiledSources().filter((name) => !/\/addon(_journal|_loop)?\.cc$/.test(name));
+  const shared = compiledSources().filter((name) => name !== 'native/units/addon.cc');
   const disk = ['file_fault.cc', 'file_fault_io.cc'].map((name) => join(ROOT, 'native', 'testing', name));
   const compiler = [process.env.CXX, 'g++', 'clang++'].find((name) => name !== undefined && isInstalled(name));
   mkdirSync(dirname(SIM_ENGINE), { recursive: true });

@@ -123,7 +123,9 @@ export function tierOf(file) {
 
 /** Tests in virtual time or on disks in memory only compute, so no delay can fail them. */
 export const onlyComputes = (file) =>
-  ['model', 'native/native', 'native/sanitizers', 'sim', 'transcripts'].some((name) => isNamed(name, file));
+  ['model', 'native/mutants', 'native/native', 'native/sanitizers', 'sim', 'transcripts'].some((name) =>
+    isNamed(name, file),
+  );
 
 export const startOrderOf = (file) => [...LONGEST, file].findIndex((name) => isNamed(name, file));
 

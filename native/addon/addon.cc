@@ -7,10 +7,13 @@
 #include <memory>
 
 #include "addon/addon_journal.h"
+#include "addon/addon_links.h"
 #include "addon/addon_task.h"
+#include "addon/addon_tls.h"
 #include "addon/addon_values.h"
 #include "addon/memory_holder.h"
 #include "addon/tcp_counts.h"
+#include "base/boot_clock.h"
 #include "base/crc32c.h"
 #include "tools/probe_disk.h"
 
@@ -151,11 +154,7 @@ Napi::Value Probe(const Napi::CallbackInfo& info) {
   });
 }
 
-Napi::Value BootMillis(const Napi::CallbackInfo& info) {
-  timespec now;
-  clock_gettime(CLOCK_BOOTTIME, &now);
-  return Napi::Number::New(info.Env(), static_cast<double>(now.tv_sec) * 1e3 + static_cast<double>(now.tv_nsec) / 1e6);
-}
+Napi::Value ReadBootClock(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), BootMillis()); }
 
 Napi::Value TcpCountsOf(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
@@ -183,12 +182,16 @@ void ReleaseFreedMemory(const Napi::CallbackInfo&) {
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["NativeJournal"] = NativeJournal::Class(env);
+  exports["NativeLinks"] = NativeLinks::Class(env);
+  exports["NativeTlsSession"] = NativeTlsSession::Class(env);
+  exports["makeTlsContext"] = Napi::Function::New<MakeTlsContext>(env, "makeTlsContext");
+  exports["whyNoNativeTls"] = Napi::Function::New<WhyNoNativeTls>(env, "whyNoNativeTls");
   exports["crc32c"] = Napi::Function::New<Crc32cOf>(env, "crc32c");
   exports["format"] = Napi::Function::New<Format>(env, "format");
   exports["probeDisk"] = Napi::Function::New<Probe>(env, "probeDisk");
   exports["planRepair"] = Napi::Function::New<Plan>(env, "planRepair");
   exports["repair"] = Napi::Function::New<Repair>(env, "repair");
-  exports["bootMillis"] = Napi::Function::New<BootMillis>(env, "bootMillis");
+  exports["bootMillis"] = Napi::Function::New<ReadBootClock>(env, "bootMillis");
   exports["holdMemory"] = Napi::Function::New<Hold>(env, "holdMemory");
   exports["releaseFreedMemory"] = Napi::Function::New<ReleaseFreedMemory>(env, "releaseFreedMemory");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");

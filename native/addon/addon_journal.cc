@@ -105,9 +105,10 @@ void NativeJournal::Deliver(Napi::Env env) {
   // The engine's threads report events before `journal_` is set, and even if opening fails. These wait for Open().
   if (!recovered_) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
-  const uint64_t durable = durable_ticket_.load(std::memory_order_acquire);
+  if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
+  const uint64_t durable = durable_ticket_;
   DeliverReads(env);
-  if (durable > delivered_ticket_) {
+  if (durable > delivered_ticket_ && !env.IsExceptionPending()) {
     delivered_ticket_ = durable;
     on_durable_.Call({ToNumber(env, durable), ToNumber(env, journal_->last_durable_micros())});
   }
@@ -146,15 +147,10 @@ void NativeJournal::DeliverDamage(Napi::Env env) {
   }
 }
 
-void NativeJournal::Drive(bool is_idle) {
+void NativeJournal::Drive() {
   driving_ = true;
-  journal_->Drive(false, is_idle);
+  journal_->Drive(false);
   driving_ = false;
-}
-
-void NativeJournal::OnTurn(Napi::Env env) {
-  Drive(std::exchange(received_, false) && watch_->IsIdle());
-  Deliver(env);
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
@@ -162,7 +158,7 @@ Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
   if (watch_ == nullptr) return info.Env().Undefined();
   // flush() never calls a JavaScript listener. The event loop calls the listeners after a write completes.
   Drive();
-  if (durable_ticket_.load(std::memory_order_acquire) > delivered_ticket_) watch_->Soon();
+  if (durable_ticket_ > delivered_ticket_) watch_->Soon();
   return info.Env().Undefined();
 }
 
@@ -220,7 +216,10 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
           return env.Undefined();
         }
         if (const int event = journal_->event_descriptor(); event >= 0) {
-          watch_ = LoopWatch::Start(env, event, [this](Napi::Env env) { OnTurn(env); });
+          watch_ = LoopWatch::Start(env, event, [this](Napi::Env env, int) {
+            Drive();
+            Deliver(env);
+          });
         }
         recovered_ = true;
         usable_ = true;
@@ -237,11 +236,14 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
   if (!CheckOpen(env)) return env.Undefined();
   usable_ = false;
   StopWatching();
+  Revoke();
   return Task::Start(
       env,
       [this] {
         reads_->Stop();
-        return journal_->Close();
+        const Status status = journal_->Close();
+        fast_path_.Stop();
+        return status;
       },
       [this](Napi::Env env) -> Napi::Value {
         Deliver(env);
@@ -253,6 +255,8 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::Ticket(Napi::Env env, const Result<uint64_t>& ticket) {
   if (!ticket.ok()) return Throw(env, ticket.status());
   last_ticket_ = ticket.value();
+  // The thread of the fast path may have written the record already, and taken it for one of its own.
+  if (durable_ticket_ >= ticket.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, ticket.value());
 }
@@ -277,31 +281,60 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   return Ticket(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
-// Appends the batches of a frame and a commit hint, and writes them when the event loop has read all that has arrived.
-Napi::Value NativeJournal::AppendReceived(const Napi::CallbackInfo& info) {
+// (links, link, grant, validMillis, headroomBytes, onHandedBack). Returns false if the link cannot be lent now.
+Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
-  if (!CheckOpen(env)) return env.Undefined();
-  Result<std::span<const uint8_t>> frame = ToBytes(info[0], "frame");
-  if (!frame.ok()) return Throw(env, frame.status());
-  uint64_t numbers[4];
-  for (size_t at = 0; at < std::size(numbers); ++at) {
-    Result<uint64_t> number = ToInteger(info[at + 1], "each argument after the frame");
-    if (!number.ok()) return Throw(env, number.status());
-    numbers[at] = number.value();
+  const Result<FastPath::Grant> grant = ToGrant(info[2]);
+  const Result<uint64_t> valid_millis = ToInteger(info[3], "validMillis");
+  const Result<uint64_t> headroom_bytes = ToInteger(info[4], "headroomBytes");
+  for (const Status& status : {grant.status(), valid_millis.status(), headroom_bytes.status()}) {
+    if (!status.ok()) return Throw(env, status);
   }
-  const auto [offset, headroom_bytes, commit, term] = numbers;
-  if (offset > frame.value().size()) return Throw(env, BadArgument("offset must lie within the frame"));
-  const Result<uint64_t> ticket = journal_->AppendAll(frame.value().subspan(offset), headroom_bytes);
-  if (!ticket.ok()) {
-    const Code code = ticket.status().code();
-    const bool refused = ticket.status().is_short() || code == Code::kOverloaded || code == Code::kBadBatch;
-    return refused ? ToNumber(env, 0) : Throw(env, ticket.status());
+  if (lent_ != nullptr || !info[5].IsFunction()) return Throw(env, BadArgument("one grant at a time, with a listener"));
+  const std::shared_ptr<Link> link = usable_ ? NativeLinks::Find(info[0], info[1]) : nullptr;
+  const std::shared_ptr<Connection> connection = link == nullptr ? nullptr : link->Lend();
+  if (connection == nullptr) return Napi::Boolean::New(env, false);
+  if (!fast_path_.Grant(*journal_, connection, grant.value(), valid_millis.value(), headroom_bytes.value())) {
+    link->TakeBack(false);
+    return Napi::Boolean::New(env, false);
   }
-  // A hint that finds no space is not missed, and a failure of the journal is reported to the listener.
-  if (commit > 0) (void)journal_->SaveCommitHint(0, {commit, term});
-  if (watch_ != nullptr) watch_->Soon();
-  received_ = true;
-  return Ticket(env, ticket);
+  lent_ = link;
+  on_handed_back_ = Napi::Persistent(info[5].As<Napi::Function>());
+  if (watch_ != nullptr) watch_->Await(0);
+  return Napi::Boolean::New(env, true);
+}
+
+// (validMillis, headroomBytes). This and the next return the progress since the last call; null without a grant.
+Napi::Value NativeJournal::RenewFastPath(const Napi::CallbackInfo& info) {
+  const Result<uint64_t> valid_millis = ToInteger(info[0], "validMillis");
+  const Result<uint64_t> headroom_bytes = ToInteger(info[1], "headroomBytes");
+  for (const Status& status : {valid_millis.status(), headroom_bytes.status()}) {
+    if (!status.ok()) return Throw(info.Env(), status);
+  }
+  if (lent_ == nullptr) return info.Env().Null();
+  return Report(info.Env(), fast_path_.Renew(valid_millis.value(), headroom_bytes.value()));
+}
+
+Napi::Value NativeJournal::RevokeFastPath(const Napi::CallbackInfo& info) {
+  const std::optional<FastPath::Progress> progress = Revoke();
+  return progress ? Report(info.Env(), *progress) : info.Env().Null();
+}
+
+std::optional<FastPath::Progress> NativeJournal::Revoke() {
+  if (lent_ == nullptr) return std::nullopt;
+  FastPathThread::Revoked revoked = fast_path_.Revoke();
+  handed_back_ = false;
+  on_handed_back_.Reset();
+  std::exchange(lent_, nullptr)->TakeBack(revoked.was_handed_back);
+  if (watch_ != nullptr) watch_->Await(UV_READABLE);
+  return std::move(revoked.progress);
+}
+
+Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
+  // Unless JavaScript waits for a record of its own, the report is all that it needs to hear.
+  if (last_ticket_ <= delivered_ticket_)
+    delivered_ticket_ = std::max<uint64_t>(delivered_ticket_, progress.durable_ticket);
+  return ToObject(env, progress);
 }
 
 Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {

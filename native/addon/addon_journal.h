@@ -1,6 +1,7 @@
 // The journal as a JavaScript object. With io_uring, the JavaScript thread writes the records, and the event loop
 // learns of completed writes. In the other write modes, engine threads write the records, and notify JavaScript through
 // a thread-safe function of Node-API. At most one call of this function is queued; one call can report many events.
+// While a fast path is granted, its thread watches the ring, and JavaScript hears only of its own records.
 #ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
 #define SCRIPTORIUM_ADDON_JOURNAL_H_
 
@@ -12,11 +13,13 @@
 #include <utility>
 #include <vector>
 
+#include "addon/addon_links.h"
 #include "addon/addon_loop.h"
 #include "addon/addon_promise.h"
 #include "addon/addon_values.h"
 #include "journal/journal.h"
 #include "journal/read_queue.h"
+#include "link/fast_path_thread.h"
 
 namespace scriptorium::addon {
 
@@ -28,20 +31,27 @@ using Wake = Napi::TypedThreadSafeFunction<NativeJournal, void, &OnWake>;
 class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private JournalListener {
  public:
   static Napi::Function Class(Napi::Env env) {
-    return DefineClass(
-        env, "NativeJournal",
-        {InstanceMethod<&NativeJournal::Open>("open"), InstanceMethod<&NativeJournal::Close>("close"),
-         InstanceMethod<&NativeJournal::Append>("append"), InstanceMethod<&NativeJournal::Flush>("flush"),
-         InstanceMethod<&NativeJournal::FinishAndAppend>("finishAndAppend"),
-         InstanceMethod<&NativeJournal::AppendReceived>("appendReceived"),
-         InstanceMethod<&NativeJournal::Admits>("admits"),
-         InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
-         InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
-         InstanceMethod<&NativeJournal::TruncatePrefix>("truncatePrefix"),
-         InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"), InstanceMethod<&NativeJournal::Read>("read"),
-         InstanceMethod<&NativeJournal::SublogState>("sublog"), InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
-         InstanceMethod<&NativeJournal::Repair>("repair"), InstanceMethod<&NativeJournal::Damage>("damage"),
-         InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"), InstanceMethod<&NativeJournal::Stats>("stats")});
+    return DefineClass(env, "NativeJournal",
+                       {InstanceMethod<&NativeJournal::Open>("open"),
+                        InstanceMethod<&NativeJournal::Close>("close"),
+                        InstanceMethod<&NativeJournal::Append>("append"),
+                        InstanceMethod<&NativeJournal::Flush>("flush"),
+                        InstanceMethod<&NativeJournal::FinishAndAppend>("finishAndAppend"),
+                        InstanceMethod<&NativeJournal::GrantFastPath>("grantFastPath"),
+                        InstanceMethod<&NativeJournal::RenewFastPath>("renewFastPath"),
+                        InstanceMethod<&NativeJournal::RevokeFastPath>("revokeFastPath"),
+                        InstanceMethod<&NativeJournal::Admits>("admits"),
+                        InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
+                        InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
+                        InstanceMethod<&NativeJournal::TruncatePrefix>("truncatePrefix"),
+                        InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"),
+                        InstanceMethod<&NativeJournal::Read>("read"),
+                        InstanceMethod<&NativeJournal::SublogState>("sublog"),
+                        InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
+                        InstanceMethod<&NativeJournal::Repair>("repair"),
+                        InstanceMethod<&NativeJournal::Damage>("damage"),
+                        InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"),
+                        InstanceMethod<&NativeJournal::Stats>("stats")});
   }
 
   explicit NativeJournal(const Napi::CallbackInfo& info) : ObjectWrap(info) {
@@ -74,11 +84,14 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
 
   // The journal calls these listener methods from any thread, including the JavaScript thread.
   void OnDurable(uint64_t ticket) override {
-    durable_ticket_.store(ticket, std::memory_order_release);
+    const bool is_taken = fast_path_.OnDurable(ticket);
+    durable_ticket_ = ticket;
+    if (is_taken && last_ticket_ <= delivered_ticket_) return;
     // If the JavaScript thread is in Drive(), its caller reports the ticket. Otherwise, wake the event loop.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
   void OnFailure(const Status& status) override {
+    fast_path_.OnFailure();
     {
       const std::lock_guard lock(mutex_);
       failure_ = status;
@@ -108,8 +121,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void WakeUp() {
     if (!wake_waits_.exchange(true)) wake_.NonBlockingCall();
   }
-  void Drive(bool is_idle = false);
-  void OnTurn(Napi::Env env);
+  void Drive();
+  std::optional<FastPath::Progress> Revoke();
+  Napi::Value Report(Napi::Env env, const FastPath::Progress& progress);
 
   void DeliverReads(Napi::Env env);
   void DeliverDamage(Napi::Env env);
@@ -121,7 +135,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Close(const Napi::CallbackInfo& info);
   Napi::Value Append(const Napi::CallbackInfo& info);
   Napi::Value FinishAndAppend(const Napi::CallbackInfo& info);
-  Napi::Value AppendReceived(const Napi::CallbackInfo& info);
+  Napi::Value GrantFastPath(const Napi::CallbackInfo& info);
+  Napi::Value RenewFastPath(const Napi::CallbackInfo& info);
+  Napi::Value RevokeFastPath(const Napi::CallbackInfo& info);
   Napi::Value Admits(const Napi::CallbackInfo& info);
   Napi::Value Flush(const Napi::CallbackInfo& info);
   Napi::Value SaveHardState(const Napi::CallbackInfo& info);
@@ -151,8 +167,10 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void ShutDown() {
     usable_ = false;
     StopWatching();
+    Revoke();
     if (reads_ != nullptr) reads_->Stop();
     if (journal_ != nullptr) (void)journal_->Close();
+    fast_path_.Stop();
   }
   void StopWatching() {
     if (watch_ != nullptr) std::exchange(watch_, nullptr)->Stop();
@@ -169,20 +187,26 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::FunctionReference on_damage_;
   Napi::FunctionReference on_space_;
   Napi::FunctionReference on_blocked_on_space_;
+  Napi::FunctionReference on_handed_back_;
+  std::atomic<bool> handed_back_{false};
+  FastPathThread fast_path_{[this] {
+    handed_back_ = true;
+    WakeUp();
+  }};
+  std::shared_ptr<Link> lent_;  // Null unless a fast path is granted.
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<ReadQueue> reads_;
   bool opened_ = false;
   bool recovered_ = false;
   bool usable_ = false;
   bool referenced_ = false;
-  uint64_t last_ticket_ = 0;
-  uint64_t delivered_ticket_ = 0;
+  std::atomic<uint64_t> last_ticket_{0};  // Of the records that JavaScript has appended.
+  std::atomic<uint64_t> delivered_ticket_{0};
   bool failure_delivered_ = false;
   size_t pending_reads_ = 0;
 
   const std::thread::id thread_ = std::this_thread::get_id();
-  bool driving_ = false;   // True while the JavaScript thread writes blocks to disk in Drive().
-  bool received_ = false;  // True if appendReceived() has added records since the last OnTurn().
+  bool driving_ = false;  // True while the JavaScript thread writes blocks to disk in Drive().
   LoopWatch* watch_ = nullptr;
   std::atomic<bool> driveable_{false};
   std::atomic<bool> space_changed_{false};

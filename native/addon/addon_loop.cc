@@ -1,10 +1,11 @@
 #include "addon/addon_loop.h"
 
 #include <memory>
+#include <utility>
 
 namespace scriptorium::addon {
 
-LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready) {
+LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, Listener ready) {
   uv_loop_t* loop = nullptr;
   if (napi_get_uv_event_loop(env, &loop) != napi_ok) return nullptr;
   std::unique_ptr<LoopWatch> watch(new LoopWatch(env, std::move(ready)));
@@ -14,9 +15,22 @@ LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, std::function<void(Na
   uv_idle_init(loop, &started->soon_);
   started->soon_.data = started;
   uv_unref(reinterpret_cast<uv_handle_t*>(&started->poll_));
-  uv_poll_start(&started->poll_, UV_READABLE, OnReadable);
+  uv_timer_init(loop, &started->timer_);
+  started->timer_.data = started;
+  uv_unref(reinterpret_cast<uv_handle_t*>(&started->timer_));
+  started->Await(UV_READABLE);
   napi_add_async_cleanup_hook(env, OnEnvironmentEnd, started, &started->hook_);
   return started;
+}
+
+void LoopWatch::Await(int events) {
+  // Each change costs system calls.
+  if (!stopped_ && std::exchange(awaited_, events) != events) uv_poll_start(&poll_, events, OnEvents);
+}
+
+void LoopWatch::SetTimeout(uint64_t millis) {
+  uv_timer_start(
+      &timer_, [](uv_timer_t* timer) { static_cast<LoopWatch*>(timer->data)->Call(kTimeout); }, millis, 0);
 }
 
 void LoopWatch::Reference(bool alive) {
@@ -25,9 +39,10 @@ void LoopWatch::Reference(bool alive) {
 }
 
 void LoopWatch::Soon() {
+  if (stopped_) return;
   uv_idle_start(&soon_, [](uv_idle_t* soon) {
     uv_idle_stop(soon);
-    static_cast<LoopWatch*>(soon->data)->Call();
+    static_cast<LoopWatch*>(soon->data)->Call(0);
   });
 }
 
@@ -44,19 +59,24 @@ void LoopWatch::Stop() {
   };
   uv_close(reinterpret_cast<uv_handle_t*>(&poll_), closed);
   uv_close(reinterpret_cast<uv_handle_t*>(&soon_), closed);
+  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), closed);
 }
 
 void LoopWatch::OnEnvironmentEnd(napi_async_cleanup_hook_handle, void* watch) {
   static_cast<LoopWatch*>(watch)->Stop();
 }
 
-void LoopWatch::OnReadable(uv_poll_t* poll, int, int) { static_cast<LoopWatch*>(poll->data)->Call(); }
+void LoopWatch::OnEvents(uv_poll_t* poll, int status, int events) {
+  auto* watch = static_cast<LoopWatch*>(poll->data);
+  // After an error on a socket, libuv has stopped watching it. The listener finds the error when it reads or writes.
+  watch->Call(status < 0 ? std::exchange(watch->awaited_, 0) : events);
+}
 
-void LoopWatch::Call() {
+void LoopWatch::Call(int events) {
   const Napi::Env env = env_;
   const Napi::HandleScope handles(env);
   const Napi::CallbackScope scope(env, context_);
-  ready_(env);
+  ready_(env, events);
   // An error thrown by a JavaScript listener becomes an uncaught exception, as in any other event loop callback.
   if (env.IsExceptionPending()) napi_fatal_exception(env, env.GetAndClearPendingException().Value());
 }

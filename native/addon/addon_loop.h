@@ -1,4 +1,4 @@
-// Watches a file descriptor in the event loop of Node.js, so that the journal learns of completed writes without an
+// Watches a file descriptor in the event loop of Node.js, so that completed writes and network traffic need no
 // extra thread. Use only on the JavaScript thread. Stop() or the end of the environment deletes the object.
 #ifndef SCRIPTORIUM_ADDON_LOOP_H_
 #define SCRIPTORIUM_ADDON_LOOP_H_
@@ -12,29 +12,37 @@ namespace scriptorium::addon {
 
 class LoopWatch {
  public:
+  // Gets UV_READABLE, UV_WRITABLE and kTimeout, as far as they have happened.
+  using Listener = std::function<void(Napi::Env, int events)>;
+  static constexpr int kTimeout = 1 << 8;
+
   // Calls `ready` while `descriptor` is readable. Returns null if the event loop accepts no more handles.
-  static LoopWatch* Start(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready);
+  static LoopWatch* Start(Napi::Env env, int descriptor, Listener ready);
+  // Chooses the events of the descriptor to wait for; 0 for none.
+  void Await(int events);
+  // Calls `ready` once after this time. The timer does not keep the process alive.
+  void SetTimeout(uint64_t millis);
+  void ClearTimeout() { uv_timer_stop(&timer_); }
   // Sets whether this watch keeps the Node.js process alive. By default, the watch does not.
   void Reference(bool alive);
   // Calls `ready` once, after the event loop has handled what has arrived and before it sleeps.
   void Soon();
-  // True if the event loop knows of nothing that it must do before it sleeps.
-  bool IsIdle() const { return uv_backend_timeout(poll_.loop) != 0; }
   void Stop();
 
  private:
-  LoopWatch(Napi::Env env, std::function<void(Napi::Env)> ready)
-      : env_(env), context_(env, "scriptorium journal"), ready_(std::move(ready)) {}
-  static void OnReadable(uv_poll_t* poll, int status, int events);
-  void Call();
+  LoopWatch(Napi::Env env, Listener ready) : env_(env), context_(env, "scriptorium"), ready_(std::move(ready)) {}
+  static void OnEvents(uv_poll_t* poll, int status, int events);
+  void Call(int events);
   static void OnEnvironmentEnd(napi_async_cleanup_hook_handle hook, void* watch);
 
   Napi::Env env_;
   Napi::AsyncContext context_;
-  std::function<void(Napi::Env)> ready_;
+  Listener ready_;
   uv_poll_t poll_{};
   uv_idle_t soon_{};
-  int open_handles_ = 2;
+  uv_timer_t timer_{};
+  int awaited_ = 0;
+  int open_handles_ = 3;
   napi_async_cleanup_hook_handle hook_ = nullptr;
   bool stopped_ = false;
 };

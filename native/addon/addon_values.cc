@@ -310,4 +310,64 @@ Napi::Object ToObject(Napi::Env env, const DiskProbe& probe) {
   return object;
 }
 
+Result<FastPath::Grant> ToGrant(const Napi::Value& value) {
+  if (!value.IsObject()) return BadArgument("a grant must be an object");
+  const auto given = value.As<Napi::Object>();
+  Status status;
+  const auto number = [&](const Napi::Value& object, const char* name) -> uint64_t {
+    const Result<uint64_t> read = ToInteger(object.IsObject() ? object.As<Napi::Object>().Get(name) : object, name);
+    if (!read.ok()) status = read.status();
+    return read.ok() ? read.value() : 0;
+  };
+  const Result<Id128> incarnation = ToId(given.Get("incarnation"), "incarnation");
+  const Napi::Value writes = given.Get("unfinished");
+  if (!incarnation.ok()) return incarnation.status();
+  if (!writes.IsArray()) return BadArgument("unfinished must be an array");
+  FastPath::Grant grant{.term = number(given, "term"),
+                        .incarnation = incarnation.value(),
+                        .tail = number(given, "tail"),
+                        .durable = number(given, "durable"),
+                        .acknowledged = number(given, "acknowledged"),
+                        .commit = number(given, "commit"),
+                        .round = number(given, "round"),
+                        .fsync_micros = number(given, "fsyncMicros"),
+                        .lease_millis = number(given, "leaseMillis"),
+                        .max_lease_millis = number(given, "maxLeaseMillis"),
+                        .unfinished = {}};
+  for (uint32_t at = 0; at < writes.As<Napi::Array>().Length(); ++at) {
+    const Napi::Value write = writes.As<Napi::Array>().Get(at);
+    grant.unfinished.push_back({number(write, "ticket"), number(write, "tail")});
+  }
+  return status.ok() ? Result<FastPath::Grant>(std::move(grant)) : status;
+}
+
+Napi::Object ToObject(Napi::Env env, const FastPath::Progress& progress) {
+  Napi::Array writes = Napi::Array::New(env, progress.writes.size());
+  for (uint32_t at = 0; at < progress.writes.size(); ++at) {
+    Napi::Object write = Napi::Object::New(env);
+    write["ticket"] = ToNumber(env, progress.writes[at].ticket);
+    write["tail"] = ToNumber(env, progress.writes[at].tail);
+    writes[at] = write;
+  }
+  Napi::Uint32Array syncs = Napi::Uint32Array::New(env, progress.syncs_micros.size());
+  if (!syncs.IsEmpty()) std::copy(progress.syncs_micros.begin(), progress.syncs_micros.end(), syncs.Data());
+  Napi::Object object = Napi::Object::New(env);
+  object["writes"] = writes;
+  object["durableTicket"] = ToNumber(env, progress.durable_ticket);
+  object["acknowledged"] = ToNumber(env, progress.acknowledged);
+  object["commit"] = ToNumber(env, progress.commit);
+  object["round"] = ToNumber(env, progress.round);
+  object["fsyncMicros"] = ToNumber(env, progress.fsync_micros);
+  object["appendedBytes"] = ToNumber(env, progress.appended_bytes);
+  object["syncsMicros"] = syncs;
+  object["heard"] = env.Null();
+  if (!progress.heard) return object;
+  Napi::Object heard = Napi::Object::New(env);
+  heard["commit"] = ToNumber(env, progress.heard->commit);
+  heard["leaderTimeoutMillis"] = ToNumber(env, progress.heard->leader_timeout_millis);
+  heard["silentMillis"] = Napi::Number::New(env, progress.heard->silent_millis);
+  object["heard"] = heard;
+  return object;
+}
+
 }  // namespace scriptorium::addon

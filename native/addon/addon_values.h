@@ -8,6 +8,7 @@
 #include <string>
 
 #include "journal/journal.h"
+#include "link/fast_path.h"
 #include "tools/inspect.h"
 #include "tools/offline_repair.h"
 #include "tools/probe_disk.h"
@@ -27,6 +28,7 @@ Result<std::string> ToScribeId(const Napi::Value& value);
 Result<std::span<const uint8_t>> ToBytes(const Napi::Value& value, const char* name);
 Result<std::string> ToDirectory(const Napi::Value& value);
 Result<HardState> ToHardState(const Napi::Value& term, const Napi::Value& voted_for);
+Result<FastPath::Grant> ToGrant(const Napi::Value& value);
 Napi::Number ToNumber(Napi::Env env, uint64_t value);
 Napi::Value StringOrNull(Napi::Env env, const std::string& text);
 Napi::Object ToObject(Napi::Env env, const IndexTerm& value);
@@ -39,6 +41,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection);
 Napi::Object ToObject(Napi::Env env, const RepairPlan& plan);
 Napi::Object ToObject(Napi::Env env, const Repaired& repaired);
 Napi::Object ToObject(Napi::Env env, const DiskProbe& probe);
+Napi::Object ToObject(Napi::Env env, const FastPath::Progress& progress);
 
 }  // namespace scriptorium::addon
 

@@ -21,6 +21,7 @@ inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 
 inline constexpr uint8_t kBatchCommand = 1;
 inline constexpr uint8_t kBatchConfiguration = 2;
+inline constexpr uint8_t kBatchSynthetic = 5;
 inline constexpr uint8_t kBatchLastKind = 5;
 
 // This timestamp marks a batch whose content was lost through disk damage.

@@ -5,6 +5,8 @@
 #include "format/base_record.h"
 #include "format/footer.h"
 #include "format/trailer.h"
+#include "link/websocket.h"
+#include "test/support/appends.h"
 #include "test/support/fixture.h"
 
 using namespace scriptorium;
@@ -30,7 +32,7 @@ void WriteBlock() {
   block.Append(RecordType::kTruncatePrefix, 0, 43, EncodeIndexTerm({2, 2}));
   block.Append(RecordType::kCommitHint, 0, 44, EncodeIndexTerm({3, 2}));
   block.Append(RecordType::kSeal, 0, 45, {});
-  const BlockHeader header = block.Finish(0x1234, 16, 0xabcd);
+  const BlockHeader header = block.Finish(0x1234, 16, 0xabcd, PriorContent(), nullptr);
   Write("block_fuzz", "every-record", 1, {block.data(), kBlockHeaderBytes + header.body_bytes});
 }
 
@@ -75,6 +77,16 @@ void WriteSummary() {
   Write("segment_summary_fuzz", "trailer", 3, bytes);
 }
 
+void WriteLink() {
+  Bytes bytes{0x02, 1, 7, 0x89, 0, 0x80, 1, 8};  // Two fragments, with a ping between them.
+  for (const Bytes& frame : {MakeAppend(2, 4, 4, MakeBatch(0, 2, 5, 2, 30)), MakeAppend(2, 6, 6, {})}) {
+    const FrameHeader header(Opcode::kBinary, frame.size(), false);
+    bytes.insert(bytes.end(), header.bytes().begin(), header.bytes().end());
+    bytes.insert(bytes.end(), frame.begin(), frame.end());
+  }
+  Write("link_fuzz", "appends", 30, bytes);
+}
+
 }  // namespace
 
 int main(int count, char** given) {
@@ -84,6 +96,7 @@ int main(int count, char** given) {
   Write("batch_fuzz", "no-op", 0, MakeBatch(0, 1, 1, 1, 0, 0));
   Write("identity_fuzz", "identity", 1, EncodeIdentity(MakeIdentity()));
   WriteBlock();
+  WriteLink();
   WriteSegmentHeader();
   WriteSummary();
   const Bytes records{0, 1, 1, 4, 0, 2, 0, 1, 9, 3, 1, 1, 6, 1, 1, 4, 0, 7, 1, 1, 1, 0, 252, 3, 4};

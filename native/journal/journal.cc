@@ -168,6 +168,7 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
 Result<uint64_t> Journal::Append(std::span<const uint8_t> batch) {
   Result<BatchHeader> parsed = ParseBatch(batch);
   if (!parsed.ok()) return parsed.status();
+  const std::lock_guard lock(admission_mutex_);
   return AppendParsed(parsed.value(), batch);
 }
 
@@ -181,6 +182,7 @@ Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
     record_bytes += RecordBytes(sealed.value().bytes());
   }
   if (headers.empty()) return Status(Code::kBadBatch, "batch refused: none was given");
+  const std::lock_guard lock(admission_mutex_);
   if (Status status = commit_->AdmitAll(headers.size(), record_bytes); !status.ok()) return status;
   return AppendEach(headers, batches);
 }
@@ -195,7 +197,8 @@ Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t hea
     headers.push_back(header.value());
     rest = rest.subspan(header.value().bytes());
   } while (!rest.empty());
-  if (Status status = Admit(headers.size(), batches.size() + headroom_bytes); !status.ok()) return status;
+  const std::lock_guard lock(admission_mutex_);
+  if (Status status = AdmitBatches(headers.size(), batches.size() + headroom_bytes); !status.ok()) return status;
   return AppendEach(headers, batches);
 }
 
@@ -211,6 +214,11 @@ Result<uint64_t> Journal::AppendEach(std::span<const BatchHeader> headers, std::
 
 Status Journal::Admit(size_t batches, size_t bytes) {
   if (batches == 0) return commit_->AdmitSmall();
+  const std::lock_guard lock(admission_mutex_);
+  return AdmitBatches(batches, bytes);
+}
+
+Status Journal::AdmitBatches(size_t batches, size_t bytes) {
   // Each batch is stored with a record header and padding. These need space, too.
   return commit_->AdmitAll(batches, bytes + batches * RecordBytes(1));
 }
@@ -333,7 +341,9 @@ Status Journal::space() const {
 
 void Journal::LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight) {
   if (write_mode_ == WriteMode::kRing && driven_by_ != DrivenBy::kThread) blocks_in_flight_ = blocks_in_flight;
-  commit_->LimitBlocks(RoundUp(max_block_bytes, kMaxAlignment), blocks_in_flight_);
+  commit_->LimitDepth(blocks_in_flight_);
+  const std::lock_guard lock(admission_mutex_);
+  commit_->LimitBlocks(RoundUp(max_block_bytes, kMaxAlignment));
 }
 
 JournalStats Journal::stats() const {

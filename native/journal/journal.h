@@ -155,6 +155,7 @@ class Journal {
   Status NoteDurable(uint64_t sequence);
   // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
   bool NothingToWitness() const { return report_.sealed || report_.blocks == 0; }
+  Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
   template <typename Check, typename Apply>
@@ -198,6 +199,8 @@ class Journal {
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
   JournalListener& listener_;
+  // Held from the admission of batches to the append of the last one, so that no other thread takes their space.
+  std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
   std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the WITNESS file.

@@ -7,6 +7,6 @@ shift
 [ -e "$object" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' -newer "$object")" ] && exit
 source=${object%.o}.cc
 for file in native/*/*.cc; do
-  case $file in native/addon/* | native/fuzz/* | native/test/*) ;; *) echo "#include \"$PWD/$file\"" ;; esac
+  case $file in native/addon/* | native/fuzz/* | native/test/* | native/units/*) ;; *) echo "#include \"$PWD/$file\"" ;; esac
 done >"$source"
 "$@" -c "$source" -o "$object"

@@ -21,21 +21,21 @@ fi
 compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -Inative $flags"
 out=build/native-test/$mode${flags%% *}
 mkdir -p "$out"
-# Whether an object is newer than its source and all headers.
+# Whether an object is newer than all that a unit may include.
 is_current() {
-  [ -e "$1" ] && [ -z "$(find native \( -name '*.h' -o -path "$2" \) ! -path 'native/test/*' -newer "$1")" ]
+  [ -e "$1" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' ! -path 'native/addon/*' -newer "$1")" ]
 }
 objects=""
 if [ "$mode" = plain ]; then
-  for source in native/*/*.cc; do
-    case $source in native/addon/* | native/fuzz/* | native/test/*) continue ;; esac
+  for source in native/units/*.cc native/testing/*.cc; do
+    case $source in native/units/addon.cc) continue ;; esac
     object=$out/$(basename "$source" .cc).o
     shipped=build/Release/obj.target/scriptorium/${source%.cc}.o
-    if is_current "$shipped" "$source"; then
+    if is_current "$shipped"; then
       object=$shipped
     fi
     objects="$objects $object"
-    is_current "$object" "$source" || $compiler -c "$source" -o "$object"
+    is_current "$object" || $compiler -c "$source" -o "$object"
   done
 else
   objects=$out/engine.o

@@ -100,13 +100,14 @@ class GroupCommit {
   // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
   Status AdmitAll(size_t batches, size_t record_bytes);
   Status AdmitSmall();
-  // Changes two of the options for later blocks. Ends the promise of AdmitAll(), which counted on the old size.
-  void LimitBlocks(size_t max_block_bytes, uint32_t depth) {
+  void LimitDepth(uint32_t depth) {
     // The engine's own thread holds disk_mutex_ while it waits for the disk, and its depth is always 1.
-    if (options_.driven_by != DrivenBy::kThread) {
-      const std::lock_guard disk(disk_mutex_);
-      depth_ = depth;
-    }
+    if (options_.driven_by == DrivenBy::kThread) return;
+    const std::lock_guard disk(disk_mutex_);
+    depth_ = depth;
+  }
+  // Holds for later blocks. Ends the promise of AdmitAll(), which counted on the old size.
+  void LimitBlocks(size_t max_block_bytes) {
     const std::lock_guard lock(mutex_);
     promised_bytes_ = 0;
     stream_.LimitBlocks(max_block_bytes);

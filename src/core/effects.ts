@@ -217,3 +217,40 @@ export interface WorkerStart {
   ) => Batch;
   readonly now: number;
 }
+
+/** A record of the journal, and where the log ends once it is durable. */
+interface FastPathWrite {
+  readonly ticket: number;
+  readonly tail: number;
+}
+
+/** What a scribe's core tells its fast path (native/link/fast_path.h). All indexes are of entries of `term`. */
+export interface FastPathGrant {
+  readonly term: number;
+  readonly incarnation: string;
+  readonly tail: number;
+  readonly durable: number;
+  readonly acknowledged: number;
+  readonly commit: number;
+  readonly round: number;
+  readonly fsyncMicros: number;
+  readonly leaseMillis: number;
+  readonly maxLeaseMillis: number;
+  readonly unfinished: readonly FastPathWrite[];
+}
+
+/** What a fast path has done since it last told. */
+export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'round' | 'fsyncMicros'> {
+  /** Of those that are durable, only the last one. */
+  readonly writes: readonly FastPathWrite[];
+  readonly durableTicket: number;
+  readonly appendedBytes: number;
+  /** The last append, and how long ago it came; null if none has. */
+  readonly heard: {
+    readonly commit: number;
+    readonly leaderTimeoutMillis: number;
+    readonly silentMillis: number;
+  } | null;
+  /** How long each group commit took. */
+  readonly syncsMicros: Uint32Array;
+}

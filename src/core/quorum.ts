@@ -7,7 +7,7 @@ import type { Configuration, Quorums, ScribeMember, StorageUuid, Voters } from '
 
 export const majority = (size: number): number => Math.floor(size / 2) + 1;
 
-const commitQuorumOf = ({ scribes, quorums }: Voters): number => quorums?.commit ?? majority(scribes.length);
+export const commitQuorumOf = ({ scribes, quorums }: Voters): number => quorums?.commit ?? majority(scribes.length);
 const voteQuorumOf = ({ scribes, quorums }: Voters): number => quorums?.vote ?? majority(scribes.length);
 
 export const quorumsOf = (voters: Voters): Quorums => ({ commit: commitQuorumOf(voters), vote: voteQuorumOf(voters) });

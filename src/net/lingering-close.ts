@@ -3,6 +3,7 @@
  * client loses unread replies. So the server closes only its sending side, and ignores input for up to 10 s and 1 GiB.
  */
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 
 const MAX_MILLIS = 10_000;
 const SILENCE_MILLIS = 500;
@@ -13,7 +14,7 @@ const MAX_BYTES = 1024 * 1024 * 1024;
  * @example endGently(socket);
  * @throws Never.
  */
-export function endGently(socket: Socket): void {
+export function endGently(socket: Duplex): void {
   if (socket.destroyed || socket.writableEnded) return;
   let dropped = 0;
   socket.on('data', (chunk: Buffer) => {

@@ -1,5 +1,6 @@
 /** A port with a limited number of connections, and with TLS if the server has credentials. */
 import { createServer, type Server, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
@@ -11,6 +12,7 @@ import type { Security } from './security.ts';
 import type { CertifiedName } from './tls/certified-name.ts';
 import type { Credentials } from './tls/credentials.ts';
 import { explainTls } from './tls/explain.ts';
+import { isNativeHello, NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
 
 export interface PortOptions {
   readonly host: string;
@@ -33,6 +35,11 @@ export interface PortOptions {
   readonly hasLoginTimeout: boolean;
   /** Called for each connection. `name`: whom its certificate names, or null if it has none. */
   connected(socket: Socket, name: CertifiedName | null): void;
+  /**
+   * Called instead of `connected` for a caller that asks for a native link over TLS. Needs `refusal`.
+   * @internal
+   */
+  connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
   /**
    * Called instead of closing a connection for which there is no place, if connections are plain.
    * @defaultValue none
@@ -70,8 +77,9 @@ const HANDSHAKE_MILLIS = 5000;
 const MAX_HANDSHAKES = 128;
 /** The first byte of a TLS handshake. No protocol of this project begins with it. */
 const TLS_HANDSHAKE = 0x16;
+const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
 /** These say that somebody went away during the handshake, such as a program that probes ports. */
-const LEFT: readonly (string | undefined)[] = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'];
+const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
 
 /**
  * Listens for a limited number of TCP connections, with mutual TLS if `security` has credentials.
@@ -126,7 +134,7 @@ class SecurePort {
     });
   }
 
-  below(socket: Socket): Socket | undefined {
+  below(socket: Remote): Socket | undefined {
     return this.#below.get(remoteOf(socket));
   }
 
@@ -143,14 +151,35 @@ class SecurePort {
     const leave = (): void => void socket.destroy();
     socket.once('end', leave);
     socket.setTimeout(HANDSHAKE_MILLIS, leave);
-    socket.once('data', (first: Buffer) => {
-      socket.off('end', leave);
+    let first: Buffer = Buffer.alloc(0);
+    const choose = (more: Buffer): void => {
+      first = Buffer.concat([first, more]);
+      const isSecure = first[0] === TLS_HANDSHAKE;
+      const isNative = isSecure && this.#options.connectedNatively !== undefined && isNativeHello(first);
+      if (isNative === undefined) return;
+      socket.off('data', choose).off('end', leave);
       socket.setTimeout(0, leave);
       socket.pause();
       socket.unshift(first);
-      if (first[0] === TLS_HANDSHAKE) this.#shakeHands(socket);
+      if (isNative) this.#shakeHandsNatively(socket);
+      else if (isSecure) this.#shakeHands(socket);
       else if (this.#credentials.isOptional) this.#acceptPlain(socket);
       else this.#turnAway(socket, badCertificate('it came without TLS, and the server wants a certificate'));
+    };
+    socket.on('data', choose);
+  }
+
+  #shakeHandsNatively(below: Socket): void {
+    const socket = new NativeTlsSocket(below, this.#credentials.settings, null);
+    const remote = remoteOf(below);
+    const failed = (error: Error): void => this.#handshakeFailed(remote, error);
+    const timeout = Object.assign(new Error('TLS handshake timeout'), { code: HANDSHAKE_TIMEOUT });
+    const late = setTimeout(() => socket.destroy(timeout), HANDSHAKE_MILLIS);
+    socket.on('error', failed).once('close', () => clearTimeout(late));
+    socket.once('secureConnect', () => {
+      clearTimeout(late);
+      socket.off('error', failed);
+      this.#judge(socket, this.#options.connectedNatively!);
     });
   }
 
@@ -169,50 +198,63 @@ class SecurePort {
   }
 
   #serve(): TlsServer {
-    const { isOpen = false, admitsScribes = false, connected, refusal } = this.#options;
+    const { isOpen = false, connected, refusal } = this.#options;
     const server = createTlsServer({
       ...this.#credentials.settings,
       requestCert: true,
       rejectUnauthorized: !isOpen && refusal === undefined,
       handshakeTimeout: HANDSHAKE_MILLIS,
     });
-    server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-      const code = LEFT.includes(error.code) ? 'HANDSHAKE_FAILED' : 'BAD_CERTIFICATE';
-      this.#refused(remoteOf(socket), new ScriptoriumError(code, explainTls(error), { cause: error }));
+    server.on('tlsClientError', (error, socket) => {
+      this.#handshakeFailed(remoteOf(socket), error);
       socket.destroy(); // Node leaves it open after a timeout
     });
     server.on('secureConnection', (socket) => {
-      socket.on('error', ignore);
       socket.allowHalfOpen = true; // as without TLS: a caller that has sent everything still gets its answers
-      const below = this.below(socket);
-      if (below !== undefined) this.#handshakes.leave(below);
-      // A resumed session counts as authorised even if the first one had no certificate.
-      // Node gives out the certificate with its issuers only once.
-      const certificate = socket.getPeerX509Certificate();
-      const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
-      let name: CertifiedName | null = null;
-      try {
-        if (!isOpen && !socket.authorized && certificate !== undefined) {
-          const code = String(socket.authorizationError);
-          throw badCertificate(explainTls({ code, message: `its certificate is invalid: ${code}` }));
-        }
-        if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
-        if (name?.role === 'scribe' && !admitsScribes) {
-          if (!isOpen)
-            throw new ScriptoriumError('FORBIDDEN', `the certificate of scribe ${name.id} is not for this port`);
-          name = null;
-        }
-      } catch (error) {
-        if (!isScriptoriumError(error)) throw error;
-        this.#turnAway(socket, error);
-        return;
-      }
-      connected(socket, name);
+      this.#judge(socket, connected);
     });
     return server;
   }
 
-  #turnAway(socket: Socket, error: ScriptoriumError): void {
+  #handshakeFailed(remote: string, error: NodeJS.ErrnoException): void {
+    const code = LEFT.includes(error.code) ? 'HANDSHAKE_FAILED' : 'BAD_CERTIFICATE';
+    this.#refused(remote, new ScriptoriumError(code, explainTls(error), { cause: error }));
+  }
+
+  /** Passes a connection on if its certificate is fit, whoever has made the handshake. */
+  #judge<Secure extends SecureSocket>(
+    socket: Secure,
+    connected: (socket: Secure, name: CertifiedName | null) => void,
+  ): void {
+    const { isOpen = false, admitsScribes = false } = this.#options;
+    socket.on('error', ignore);
+    const below = this.below(socket);
+    if (below !== undefined) this.#handshakes.leave(below);
+    // A resumed session counts as authorised even if the first one had no certificate.
+    // Node gives out the certificate with its issuers only once.
+    const certificate = socket.getPeerX509Certificate();
+    const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
+    let name: CertifiedName | null = null;
+    try {
+      if (!isOpen && !socket.authorized && certificate !== undefined) {
+        const code = String(socket.authorizationError);
+        throw badCertificate(explainTls({ code, message: `its certificate is invalid: ${code}` }));
+      }
+      if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
+      if (name?.role === 'scribe' && !admitsScribes) {
+        if (!isOpen)
+          throw new ScriptoriumError('FORBIDDEN', `the certificate of scribe ${name.id} is not for this port`);
+        name = null;
+      }
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#turnAway(socket, error);
+      return;
+    }
+    connected(socket, name);
+  }
+
+  #turnAway(socket: Duplex & Remote, error: ScriptoriumError): void {
     this.#refused(remoteOf(socket), error);
     const { refusal } = this.#options;
     if (refusal === undefined) socket.destroy();
@@ -232,7 +274,9 @@ class SecurePort {
 
 const badCertificate = (why: string): ScriptoriumError => new ScriptoriumError('BAD_CERTIFICATE', why);
 
-const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
+type Remote = Pick<Socket, 'remoteAddress' | 'remotePort'>;
+
+const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Remote): string => addressOf(remoteAddress, remotePort);
 
 /** The `close` event that follows reports a failed connection. */
 function ignore(): void {}

@@ -2,8 +2,9 @@
  * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
  * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
  */
-import { addon, type BlockLimits, type NativeJournal, RUNTIME } from '../base/addon/addon.ts';
+import { addon, type BlockLimits, type NativeJournal, type NativeLink, RUNTIME } from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
+import type { FastPathGrant, FastPathProgress } from '../core/effects.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -111,16 +112,28 @@ export class Journal {
   }
 
   /**
-   * Verifies and appends the batches that fill `frame` from `offset` on, and saves the commit hint of the cluster's log
-   * unless `commit` is 0. Returns the ticket of the last batch. Returns 0 and appends nothing if a batch is invalid, or if
-   * they do not fit with `headroomBytes` to spare. Throws the other errors of `append`.
+   * Lets a native thread store and answer the appends that come over `link`, for `validMillis`, and as long as they leave
+   * `headroomBytes` free. Returns false if the link cannot be lent now. Until the grant is revoked, the cluster's log must not
+   * be changed, and `onDurable` may leave out the thread's records. `onHandedBack` asks for the revocation.
    */
-  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number {
-    try {
-      return this.#native.appendReceived(frame, offset, headroomBytes, commit, term);
-    } catch (error) {
-      throw toScriptoriumError(error);
-    }
+  grantFastPath(
+    { links, id }: NativeLink,
+    grant: FastPathGrant,
+    validMillis: number,
+    headroomBytes: number,
+    onHandedBack: () => void,
+  ): boolean {
+    return calling(() => this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack));
+  }
+
+  /** Extends the grant from now on. Returns what the thread has done since it last told; null without a grant. */
+  renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
+    return calling(() => this.#native.renewFastPath(validMillis, headroomBytes) as FastPathProgress | null);
+  }
+
+  /** Nothing more is stored or answered once this returns. Does not wait for the disk. Null without a grant. */
+  revokeFastPath(): FastPathProgress | null {
+    return calling(() => this.#native.revokeFastPath() as FastPathProgress | null);
   }
 
   /**

@@ -1,12 +1,13 @@
 /**
- * Clusters for tests. A checkout has uWebSockets.js and an installed package has only `ws`, so clusters of real processes
- * take turns between the two. The name of the test file decides who begins, and a soak begins with the other one.
+ * Clusters for tests. Those of real processes take turns between the transports: native links, which every second one has,
+ * `ws`, and uWebSockets.js. The name of the test file decides who begins, and a soak begins with the next.
  */
 
 import { basename } from 'node:path';
 import type { TestContext } from 'node:test';
 import { Rig, type RigOptions } from '../../src/apps/testing/rig.ts';
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { budget } from './tier.ts';
 
 let turn = basename(process.argv[1] ?? '').length + budget(0, 1);
@@ -16,8 +17,8 @@ const SEGMENT_FLAGS = budget(['--segment-mebibytes', '16'], []);
 
 function inTurn(given: ClusterOptions): ClusterOptions {
   const options = { initFlags: SEGMENT_FLAGS, ...given };
-  const isWs = turn++ % 2 === 0;
-  return isWs ? { ...options, flags: ['--transport', 'ws', ...(options.flags ?? [])] } : options;
+  const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;
+  return transport === 'auto' ? options : { ...options, flags: ['--transport', transport, ...(options.flags ?? [])] };
 }
 
 export const createCluster = (options: ClusterOptions = {}): Promise<Cluster> => Cluster.create(inTurn(options));

@@ -16,7 +16,7 @@ const FEWER = {
   STRIDE: budget('37', '11'),
   ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0',
 };
-const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test'];
+const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test', 'fast_path_thread_test'];
 
 const modes = [
   {

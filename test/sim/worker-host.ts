@@ -20,6 +20,7 @@ import { batchBody } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../src/wire/results.ts';
+import { linksThrough } from '../harness/links.ts';
 import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
 import { Host, type HostEvent } from './host.ts';
@@ -166,7 +167,7 @@ export class WorkerHost extends Host {
           random: () => this.random.next(),
           loggedClock: new LoggedClock(clock, silentLogger),
           log: silentLogger,
-          send: (to, message) => this.#say(to, message),
+          links: linksThrough(({ to, message }) => this.#say(to, message)),
           failed: (error) => {
             throw new Violation('driver-gave-up', `${this.site}: ${error}`);
           },

@@ -33,7 +33,17 @@ export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
-  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number;
+  /** The grant and the results are `FastPathGrant` and `FastPathProgress` of src/core/effects.ts. */
+  grantFastPath(
+    links: NativeLinks,
+    id: number,
+    grant: object,
+    validMillis: number,
+    headroomBytes: number,
+    onHandedBack: () => void,
+  ): boolean;
+  renewFastPath(validMillis: number, headroomBytes: number): object | null;
+  revokeFastPath(): object | null;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
   saveHardState(sublog: number, term: number, votedFor: string | null): number;
@@ -48,6 +58,44 @@ export interface NativeJournal {
   limitBlocks(limits: Partial<BlockLimits>): BlockLimits;
   stats(): JournalStats;
   close(): Promise<void>;
+}
+
+/** See native/addon/addon_links.h. */
+export interface NativeLinks {
+  open(
+    descriptor: number,
+    isDialled: boolean,
+    maxFrameBytes: number,
+    maxOutboxBytes: number,
+    answer: Uint8Array,
+    rest: Uint8Array,
+    session: NativeTlsSession | null,
+  ): number;
+  send(opcode: number, payload: Uint8Array, ...ids: readonly number[]): boolean;
+  end(id: number): void;
+  close(id: number): void;
+  received(id: number): number;
+  outboxBytes(id: number): number;
+  awaitQuorum(quorum: number, commit: number): void;
+}
+
+export interface NativeLink {
+  readonly links: NativeLinks;
+  readonly id: number;
+}
+
+export interface NativeTlsSession {
+  exchange(
+    arrived: Uint8Array,
+    toSend: Uint8Array,
+  ): {
+    readonly plain: Buffer | null;
+    readonly encrypted: Buffer | null;
+    readonly isEstablished: boolean;
+    readonly isEnded: boolean;
+    readonly failure: string | null;
+  };
+  peer(): { readonly certificates: readonly Buffer[]; readonly verifyResult: number };
 }
 
 export interface NativeInspection {
@@ -101,6 +149,15 @@ interface Addon {
     onSpace: (shortage: NativeError | null) => void,
     onBlockedOnSpace: (shortage: NativeError) => void,
   ) => NativeJournal;
+  readonly NativeLinks: new (events: Uint8Array, listener: (bytes: number, own?: Buffer) => void) => NativeLinks;
+  readonly NativeTlsSession: new (
+    context: object,
+    isDialled: boolean,
+    serverName: string | null,
+    protocolName: string,
+  ) => NativeTlsSession;
+  makeTlsContext(key: string, certificates: string, authorities: string): object;
+  whyNoNativeTls(): string | null;
   crc32c(bytes: Uint8Array, start?: number, end?: number): number;
   format(options: object): Promise<void>;
   inspect(directory: string, maxBlocks: number): Promise<NativeInspection>;

@@ -8,7 +8,7 @@ import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-fi
 import { address, addresses, badOption, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({
-  description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
+  description: 'What serves links: auto is native for replication, else the first that loads.',
   defaultValue: 'auto',
   choices: ['auto', 'uws', 'ws'],
 });

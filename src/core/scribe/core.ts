@@ -4,7 +4,17 @@
  * After the term rises, nothing is acknowledged in the old term (R4). Invalid messages never cause a crash.
  */
 
-import type { Peer, ReadLog, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart, Send } from '../effects.ts';
+import type {
+  FastPathGrant,
+  FastPathProgress,
+  Peer,
+  ReadLog,
+  ScribeEffects,
+  ScribeEvent,
+  ScribeOptions,
+  ScribeStart,
+  Send,
+} from '../effects.ts';
 import { MAX_TERM_LEAP } from '../limits.ts';
 import { matchBatches } from '../matching.ts';
 import type {
@@ -33,7 +43,6 @@ import {
 } from '../types.ts';
 import { decideVote } from '../vote-rule.ts';
 import { ScribeReads } from './donor.ts';
-import { FastPath } from './fast-path.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
 import { HeardLeader, type Leader, tellGone } from './heard-leader.ts';
@@ -50,6 +59,7 @@ export class ScribeCore {
   readonly #peers = new Map<PeerKey, Peer>();
   readonly #hardState: OwnHardState;
   readonly #heard: HeardLeader;
+  readonly #maxLeaseMillis: number;
   #commit: EntryId;
   /** Vote requests that wait until no writes are in progress (R4). Oldest first, one per candidate. */
   #waitingVotes: { from: PeerKey; request: VoteRequest | TransferVoteRequest }[] = [];
@@ -68,6 +78,7 @@ export class ScribeCore {
     this.#fetch = new ScribeFetch(this.#log, options);
     this.#hardState = new OwnHardState(this.#log, start.hardState);
     this.#heard = new HeardLeader(options, start.hardState.term, now);
+    this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
     // A disk stores snapshots only as a member's, so the scribe need not know its configuration to go by this one.
@@ -127,24 +138,47 @@ export class ScribeCore {
     return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#heard.wakeAt);
   }
 
-  /** Grants a fast path, which is valid until the next step. Null unless the scribe just follows a leader, without a gap. */
-  fastPath(): FastPath | null {
+  /** The leader whose appends a fast path may take until the next step. Null unless the scribe just follows it, without a gap. */
+  get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#heard;
     if (leader?.linked !== true || leader.term !== this.#commit.term || !this.#membership.mayStore) return null;
-    if (leader.matched.index !== this.#log.tail.index || !this.#hardState.isDurable) return null;
-    if (this.#waitingVotes.length > 0 || this.#fetch.isActive || this.#repair.damaged.length > 0) return null;
-    return new FastPath(leader, this.#log, this.#heard, {
+    if (leader.matched.index !== this.#log.tail.index || leader.term !== this.#log.durableTail.term) return null;
+    const isBusy = this.#waitingVotes.length > 0 || this.#fetch.isActive || this.#repair.damaged.length > 0;
+    return isBusy || !this.#hardState.isDurable ? null : leader;
+  }
+
+  /** The state from which a fast path goes on. `unfinished`: the writes that are not durable yet. */
+  grant(leader: Readonly<Leader>, unfinished: readonly { write: number; ticket: number }[]): FastPathGrant {
+    return {
+      term: leader.term,
+      incarnation: leader.identity.incarnation,
+      tail: this.#log.tail.index,
+      durable: this.#log.durableTail.index,
+      acknowledged: this.#acknowledged,
       commit: this.#commit.index,
-      committed: (id) => {
-        this.#commit = id;
-      },
-      synced: (durable, fsyncMicros) => {
-        this.#fsyncMicros = fsyncMicros;
-        if (durable <= this.#acknowledged) return false;
-        this.#acknowledged = durable;
-        return true;
-      },
-    });
+      round: leader.round,
+      fsyncMicros: this.#fsyncMicros,
+      leaseMillis: leader.leaseMillis,
+      maxLeaseMillis: this.#maxLeaseMillis,
+      unfinished: unfinished.map(({ write, ticket }) => ({ ticket, tail: this.#log.tailAfter(write) })),
+    };
+  }
+
+  /**
+   * Takes over what a fast path has done, as if the core had done it. Must come before the next step. Each of its writes gets
+   * the next number, and those up to `durableWrite` are durable. `now` must not be earlier than the report.
+   */
+  absorb(progress: FastPathProgress, durableWrite: number, now: number): void {
+    const leader = this.#heard.leader as Leader;
+    const { term, leaseMillis } = leader;
+    const { heard, round } = progress;
+    for (const { tail } of progress.writes) this.#log.extend(tail, term);
+    this.#log.completed(durableWrite);
+    leader.matched = this.#log.tail;
+    if (heard !== null) this.#heard.hear(leader, { ...heard, term, round, leaseMillis }, now - heard.silentMillis);
+    this.#commit = { index: progress.commit, term };
+    this.#acknowledged = progress.acknowledged;
+    this.#fsyncMicros = progress.fsyncMicros;
   }
 
   step(event: ScribeEvent, now: number): ScribeEffects {

@@ -24,7 +24,7 @@ export interface Leader {
 }
 
 /** What each append tells of its leader. */
-export type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
+type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
 
 type Peers = ReadonlyMap<PeerKey, Peer>;
 

@@ -87,10 +87,15 @@ export class ScribeLog {
     this.#inFlight.push({ write: this.#written, tailIndex: this.tail.index });
   }
 
-  /** Notes commands that the journal has taken already, as one write. */
-  extend(count: number, term: Term): void {
-    this.terms.append(count, term);
-    this.#inFlight.push({ write: ++this.#written, tailIndex: this.tail.index });
+  /** Notes a write that the journal has taken already, after which the log ends at `tailIndex`. */
+  extend(tailIndex: Index, term: Term): void {
+    this.terms.append(tailIndex - this.tail.index, term);
+    this.#inFlight.push({ write: ++this.#written, tailIndex });
+  }
+
+  /** Up to which index the log is durable once this write is. */
+  tailAfter(write: number): Index {
+    return this.#inFlight.findLast((entry) => entry.write <= write)?.tailIndex ?? this.#durableIndex;
   }
 
   /** True if a log with `prev` and these batches cannot hold what was committed and dropped here. */

@@ -1,13 +1,14 @@
 /** All links of one node, at most one to each peer. Malformed input closes a link. `send` may lose a message (R15). */
 
+import type { NativeLink } from '../../base/addon/addon.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import type { Peer } from '../../core/effects.ts';
+import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
-import type { Configuration, ScribeMember, WorkerIdentity } from '../../core/types.ts';
+import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
 import { entriesIn, PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
@@ -40,8 +41,6 @@ export interface LinksHandlers {
   linkDown(key: PeerKey): void;
   /** Called for each message from a peer. Without `copyFrames`, its log batches are valid only during the call. */
   message(key: PeerKey, message: Message): void;
-  /** Offered each frame of a peer that has sent an append, before it is checked. True: it is dealt with. */
-  takes?(key: PeerKey, frame: Uint8Array): boolean;
   /** Called repeatedly while a large message from a peer arrives, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
   /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
@@ -68,10 +67,15 @@ export interface LinksOptions {
 }
 
 export interface LinksStatus {
-  /** What serves the links of this node: `uws`, `ws`, or `tls`, which is ws with certificates. */
+  /** What serves those links of this node that are not native: `uws`, `ws`, or `tls`, which is ws with certificates. */
   readonly transport: string;
   /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
   readonly uwsUnavailableReason: string | null;
+  /**
+   * Why links between workers and scribes are not native, so that scribes have no fast path; null if they all are. Absent in
+   * the status of an older server.
+   */
+  readonly nativeUnavailableReason?: string | null;
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
@@ -94,10 +98,13 @@ export interface LinksStatus {
   readonly violations: number;
 }
 
-/** Names the library that serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
+/** Names what serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
-  return links.uwsUnavailableReason ? `${links.transport}, because ${links.uwsUnavailableReason}` : links.transport;
+  const { transport, uwsUnavailableReason: whyNotUws, nativeUnavailableReason: whyNotNative } = links;
+  const library = whyNotUws ? `${transport}, because ${whyNotUws}` : transport;
+  if (whyNotNative === null) return `native for replication, else ${library}`;
+  return whyNotNative === undefined ? library : `${library}; replication is not native, because ${whyNotNative}`;
 }
 
 /**
@@ -133,6 +140,8 @@ export class Links {
   readonly #olderWorkers: OlderWorkers;
   #refusals = 0;
   #violations = 0;
+  /** The links between this node and those of the other role that are not native. */
+  #plainReplicationLinks = 0;
   /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
   #lastMessage: Message | undefined;
   #lastFrame: Uint8Array = new Uint8Array(0);
@@ -190,22 +199,58 @@ export class Links {
     const peer = this.#peers.get(to);
     if (peer === undefined) return false;
     const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
-    const tooNew = whyTooNew(peer.protocol, message);
-    if (tooNew !== null) {
-      // The link's own close is reported later, so the caller gets no event in the middle of its step.
-      peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
-      return false;
+    return this.#understands(peer, message) && peer.link.send(this.#frameOf(message));
+  }
+
+  /** Sends these messages in order, or loses them as `send` does. An append for several peers in a row is handed over once. */
+  sendAll(sends: readonly Send[]): void {
+    const { transport } = this.#options;
+    for (let at = 0; at < sends.length; ) {
+      const { to, message } = sends[at]!;
+      if (message.kind !== 'append' || transport.sendToAll === undefined) {
+        this.send(to, message);
+        at++;
+        continue;
+      }
+      const links: Link[] = [];
+      for (; at < sends.length && sends[at]!.message === message; at++) {
+        const peer = this.#peers.get(sends[at]!.to);
+        if (peer !== undefined && this.#understands(peer, message)) links.push(peer.link);
+      }
+      if (links.length > 0) transport.sendToAll(links, this.#frameOf(message));
     }
+  }
+
+  #understands(peer: PeerLink, message: Message): boolean {
+    const tooNew = whyTooNew(peer.protocol, message);
+    // The link's own close is reported later, so the caller gets no event in the middle of its step.
+    if (tooNew !== null) peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
+    return tooNew === null;
+  }
+
+  #frameOf(message: Message): Uint8Array {
     if (this.#lastMessage !== message) {
       this.#lastFrame = encodeMessage(message);
       this.#lastMessage = message;
     }
-    return peer.link.send(this.#lastFrame);
+    return this.#lastFrame;
   }
 
-  /** Sends an encoded message that every protocol has. Returns false without an open link, or with a full send queue. */
-  sendFrame(to: PeerKey, frame: Uint8Array): boolean {
-    return this.#peers.get(to)?.link.send(frame) === true;
+  /**
+   * For a leader, whose commit index moves only when `quorum` scribes have more than `commit`. Until they do, native links
+   * hold back the replies that say nothing else, for 2 ms at most. A quorum of 0 ends that.
+   */
+  awaitQuorum(quorum: number, commit: Index): void {
+    this.#options.transport.nativeLinks?.awaitQuorum(Math.max(0, quorum - this.#plainReplicationLinks), commit);
+  }
+
+  /** How long the message that this peer's link is reporting was held back, in milliseconds. */
+  heldMillisOf(key: PeerKey): number {
+    return this.#peers.get(key)?.link.heldMillis ?? 0;
+  }
+
+  nativeLinkTo(key: PeerKey): NativeLink | null {
+    return this.#peers.get(key)?.link.native ?? null;
   }
 
   /** True if the operating system has taken all that was sent on the links that are up. */
@@ -233,6 +278,7 @@ export class Links {
     return {
       transport: this.#options.transport.name,
       uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
+      nativeUnavailableReason: this.#whyNotNative,
       peers: [...this.#peers.values()].map(({ key, link, line }) => ({
         key,
         remote: link.remote,
@@ -261,6 +307,19 @@ export class Links {
     this.#peers.clear();
     for (const link of this.#accepted) link.close(CLOSE_GOING_AWAY, 'closing');
     await this.#listener?.close();
+  }
+
+  get #whyNotNative(): string | null {
+    const count = this.#plainReplicationLinks;
+    const ofOthers =
+      count === 0 ? null : `the other side of ${count === 1 ? 'one link' : `${count} links`} does not offer it`;
+    return this.#options.transport.nativeUnavailableReason ?? ofOthers;
+  }
+
+  #peersChanged(): void {
+    const isPlain = ({ peer, isReader, link }: PeerLink): boolean =>
+      peer.role !== this.#identity.role && !isReader && link.native == null;
+    this.#plainReplicationLinks = [...this.#peers.values()].filter(isPlain).length;
   }
 
   get #members(): readonly ScribeMember[] {
@@ -374,7 +433,6 @@ export class Links {
       copyFrames,
       ownRole: this.#identity.role,
       message: (from, message) => handlers.message(from.key, message),
-      takes: handlers.takes,
       moving: (from) => handlers.moving?.(from.key),
       violated: (from, { code, message }) => {
         this.#violations += 1;
@@ -398,6 +456,7 @@ export class Links {
       return;
     }
     this.#peers.set(peer.key, peer);
+    this.#peersChanged();
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
     this.#warnOfDuplicate(peer.peer);
     if (peer.peer.role === 'worker' && !peer.isReader) this.#olderWorkers.came(peer.peer.identity, peer.protocol);
@@ -437,6 +496,7 @@ export class Links {
   #ended(peer: PeerLink, code: number, reason: string): void {
     const wasCurrent = this.#peers.get(peer.key) === peer;
     if (wasCurrent) this.#peers.delete(peer.key);
+    this.#peersChanged();
     if (this.#closed) return;
     if (code === CLOSE_REPLACED && this.#peers.has(peer.key)) peer.wanted?.covered(peer.key);
     else peer.wanted?.ended(`closed: ${code} ${reason}`);

@@ -38,7 +38,6 @@ export interface PeerLinkOptions {
   readonly listensAt: string | null;
   readonly copyFrames: boolean;
   readonly clock: Clock;
-  readonly takes?: ((from: PeerKey, frame: Uint8Array) => boolean) | undefined;
   message(from: PeerLink, message: Message): void;
   moving(from: PeerLink): void;
   violated(from: PeerLink, error: ScriptoriumError): void;
@@ -90,7 +89,6 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = 0;
     this.#received = this.link.received;
     this.#partsSince = 0;
-    if (this.#lastAppend !== null && this.#options.takes?.(this.key, frame) === true) return;
     const liveness = livenessOf(frame);
     if (liveness !== undefined) {
       if (liveness === 'ping') this.link.send(PONG);
@@ -120,6 +118,10 @@ export class PeerLink implements LinkHandlers {
     if (this.#lastAppend !== null) this.#options.message(this, { ...this.#lastAppend, batches: [], echo: true });
   }
 
+  violated(reason: string): void {
+    if (!this.#ended) this.#options.violated(this, new ScriptoriumError('BAD_FRAME', reason));
+  }
+
   closed(code: number, reason: string): void {
     this.#end(code, reason);
   }
@@ -142,11 +144,13 @@ export class PeerLink implements LinkHandlers {
   sweep(): void {
     this.#sweeps += 1;
     if (this.#sweeps % TCP_STATISTICS_SWEEPS === 0) this.line.nextInterval();
-    this.#quietSweeps += 1;
     const { received } = this.link;
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
+    // The messages that a scribe's fast path takes are not seen here, and a ping would only interrupt it.
+    const mayBeLent = !dialled && this.link.native != null;
+    this.#quietSweeps = mayBeLent && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);
     const limit = dialled ? DIALLER_GIVES_UP_SWEEPS : ACCEPTOR_GIVES_UP_SWEEPS;
     if (this.#silentSweeps >= limit) this.close(CLOSE_POLICY, 'silent');

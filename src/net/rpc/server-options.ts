@@ -30,7 +30,8 @@ export interface ServerOptions {
    */
   readonly insecure?: boolean;
   /**
-   * WebSocket library that listens. `auto` is uWebSockets.js if it is installed and there is no TLS, otherwise ws.
+   * What serves links. With `auto`, those between workers and scribes are native; a worker accepts others with uWebSockets.js
+   * if that is installed and there is no TLS, otherwise with ws. `uws` and `ws` serve all links, without a fast path.
    * @defaultValue `auto`
    */
   readonly transport?: TransportChoice;

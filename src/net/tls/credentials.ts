@@ -7,6 +7,7 @@ import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Duplex } from 'node:stream';
 import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -123,6 +124,8 @@ interface Material {
   readonly context: SecureContext;
 }
 
+type SecureSocket = Parameters<Credentials['identify']>[0];
+
 /** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
 interface Guarded {
   readonly shown: Chain;
@@ -141,7 +144,7 @@ export class Credentials {
   readonly #log: Logger;
   #material: Material;
   readonly #stop: () => void;
-  readonly #guarded = new Map<TLSSocket, Guarded>();
+  readonly #guarded = new Map<SecureSocket, Guarded>();
   readonly #listeners = new Set<() => void>();
   #expiryTimer: { readonly atMillis: number; cancel(): void } | null = null;
 
@@ -229,7 +232,7 @@ export class Credentials {
    * when one of its chain ends. Throws BAD_CERTIFICATE if the certificate is not a valid one of this cluster.
    */
   identify(
-    socket: TLSSocket,
+    socket: Duplex & Pick<TLSSocket, 'getPeerX509Certificate' | 'remoteAddress'>,
     side: 'dialled' | 'accepted',
     certificate = socket.getPeerX509Certificate(),
   ): CertifiedName {
@@ -345,7 +348,7 @@ export class Credentials {
     for (const listener of this.#listeners) listener();
   }
 
-  #end(socket: TLSSocket, why: string): void {
+  #end(socket: SecureSocket, why: string): void {
     if (socket.destroyed) return;
     this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
     socket.destroy();

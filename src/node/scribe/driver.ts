@@ -1,19 +1,26 @@
 /**
  * Runs one scribe: feeds events to its protocol machine (Raft logic without I/O) and carries out the effects in order.
+ * Between two steps, it lends the leader's link to the native fast path if the core allows that.
  * When the log store fails, the scribe stops sending at once, so that it acknowledges nothing that may be lost (R30).
  */
 
+import type { NativeLink } from '../../base/addon/addon.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
-import type { Persist, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart } from '../../core/effects.ts';
+import type {
+  FastPathProgress,
+  Persist,
+  ScribeEffects,
+  ScribeEvent,
+  ScribeOptions,
+  ScribeStart,
+} from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
-import type { FastPath } from '../../core/scribe/fast-path.ts';
 import { type Batch, lastIndex } from '../../core/types.ts';
-import { FastPathFrames } from '../../wire/fast-path-frames.ts';
 import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
 import { SpaceQueue } from './space-queue.ts';
 
@@ -22,17 +29,27 @@ const SHORTAGES: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
 /** Error codes of a refused attempt to repair a damaged log batch. A later attempt may work. */
 const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...SHORTAGES]);
 
+/** A grant lasts for one timeout of the leader, so a scribe whose event loop hangs falls silent. It is renewed so often. */
+const RENEWALS_IN_TIMEOUT = 3;
+
+interface FastPathOptions {
+  readonly store: Pick<JournalStore, 'grantFastPath' | 'renewFastPath' | 'revokeFastPath'>;
+  /** Null if the link to this leader is not to be lent. */
+  linkTo(leader: PeerKey): NativeLink | null;
+  /** Called with the duration of each group commit of the fast path. Must not call the driver. */
+  synced(micros: number): void;
+  /** Called a few times a second while the fast path may have moved the log. */
+  moved(): void;
+}
+
 export interface ScribeDriverOptions {
   readonly store: LogStore;
   readonly start: ScribeStart;
   readonly timing: ScribeOptions;
   readonly clock: Clock;
   send(to: PeerKey, message: Message): boolean;
-  /** Where the fast path writes and replies. Without this, `takes` takes no frame. */
-  readonly frames?: {
-    readonly store: Pick<JournalStore, 'writeFrame'>;
-    reply(to: PeerKey, frame: Uint8Array): void;
-  };
+  /** Without this, the core takes every frame. */
+  readonly fastPath?: FastPathOptions;
   /** Keep links to the scribes at these addresses, to read log entries from them (R16). */
   want(addresses: ReadonlySet<string>): void;
   failed(error: unknown): void;
@@ -51,8 +68,9 @@ export class ScribeDriver {
   #repairs: { ticket: number; batch: Batch }[] = [];
   #written = 0;
   #stopped = false;
-  #fastPath: FastPath | null = null;
-  #fastPathFrames: FastPathFrames | null = null;
+  /** How long the present grant lasts without a renewal; null if there is none. */
+  #grantedMillis: number | null = null;
+  #cancelRenewal: (() => void) | null = null;
 
   constructor(options: ScribeDriverOptions) {
     const { store, start, timing, clock } = options;
@@ -63,8 +81,15 @@ export class ScribeDriver {
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  get core(): Omit<ScribeCore, 'step' | 'fastPath' | 'wakeAt'> {
+  /** Do not keep the result: only this getter brings it up to date with the fast path. */
+  get core(): Omit<ScribeCore, 'step' | 'fastPathLeader' | 'grant' | 'absorb' | 'wakeAt'> {
+    this.#renew();
     return this.#core;
+  }
+
+  /** True while the fast path has the leader's link. */
+  get isGranted(): boolean {
+    return this.#grantedMillis !== null;
   }
 
   get stopped(): boolean {
@@ -73,41 +98,46 @@ export class ScribeDriver {
 
   step(event: ScribeEvent): void {
     if (this.#stopped || !this.#events.push(event)) return;
-    if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
+    if (this.#stopped) return;
+    this.#timer.want(this.#core.wakeAt);
+    this.#grant();
   }
 
-  /** Stores an append that just continues the leader's log. False: nothing has changed; decode the frame and `step`. */
-  takes(from: PeerKey, frame: Uint8Array): boolean {
-    const fastPath = this.#fastPath ?? this.#openFastPath();
-    if (fastPath?.leader.key !== from) return false;
-    const append = this.#fastPathFrames as FastPathFrames;
-    const tail = fastPath.leader.matched.index;
-    if (!append.read(frame, tail)) return false;
-    try {
-      const ticket = this.#options.frames!.store.writeFrame(
-        frame,
-        tail + append.count,
-        fastPath.hintOf(append),
-        append.term,
-      );
-      if (ticket === 0) return false;
-      this.#tickets.push({ write: ++this.#written, ticket });
-    } catch (error) {
-      this.#giveUp(error);
-      return true;
-    }
-    fastPath.appended(append, this.#options.clock.now());
-    return true;
+  #grant(): void {
+    const { fastPath } = this.#options;
+    const leader = this.#core.fastPathLeader;
+    const link = leader !== null && this.#space.isClear ? fastPath?.linkTo(leader.key) : null;
+    if (leader === null || link == null) return;
+    const millis = leader.leaderTimeoutMillis;
+    if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#tickets), millis, this.#revoke)) return;
+    this.#grantedMillis = millis;
+    this.#renewLater(millis);
   }
 
-  #openFastPath(): FastPath | null {
-    if (this.#options.frames === undefined || this.#stopped || !this.#space.isClear) return null;
-    this.#fastPath = this.#core.fastPath();
-    const leader = this.#fastPath?.leader;
-    // A term has one leader (R1).
-    if (leader !== undefined && leader.term !== this.#fastPathFrames?.term)
-      this.#fastPathFrames = new FastPathFrames(leader.term, leader.identity.incarnation);
-    return this.#fastPath;
+  #renewLater(grantedMillis: number): void {
+    this.#cancelRenewal ??= this.#options.clock.setTimer(grantedMillis / RENEWALS_IN_TIMEOUT, () => {
+      this.#cancelRenewal = null;
+      this.#renew();
+      if (this.#grantedMillis !== null) this.#renewLater(this.#grantedMillis);
+      this.#options.fastPath!.moved();
+    });
+  }
+
+  #renew(): void {
+    if (this.#grantedMillis !== null) this.#absorb(this.#options.fastPath!.store.renewFastPath(this.#grantedMillis));
+  }
+
+  readonly #revoke = (): void => {
+    if (this.#grantedMillis === null) return;
+    this.#grantedMillis = null;
+    this.#absorb(this.#options.fastPath!.store.revokeFastPath());
+  };
+
+  #absorb(progress: FastPathProgress | null): void {
+    if (progress === null) return; // the journal is closed
+    for (const { ticket } of progress.writes) this.#tickets.push({ write: ++this.#written, ticket });
+    this.#core.absorb(progress, this.#finish(progress.durableTicket), this.#options.clock.now());
+    for (const micros of progress.syncsMicros) this.#options.fastPath!.synced(micros);
   }
 
   /** Reports damaged log entries to the protocol machine (R29), except those truncated or repaired in the meantime. */
@@ -119,20 +149,15 @@ export class ScribeDriver {
 
   durable(ticket: number, fsyncMicros: number): void {
     this.#repairsDurable(ticket);
-    let done = 0;
-    while (done < this.#tickets.length && (this.#tickets[done] as { ticket: number }).ticket <= ticket) done++;
-    if (done === 0) return;
-    const { write } = this.#tickets[done - 1] as { write: number };
-    this.#tickets.splice(0, done);
-    if (this.#fastPath === null) this.step({ kind: 'durable', write, fsyncMicros });
-    else this.#acknowledge(this.#fastPath, write, fsyncMicros);
+    this.#renew(); // a fast path has heard of it first
+    const write = this.#finish(ticket);
+    if (write > 0) this.step({ kind: 'durable', write, fsyncMicros });
   }
 
-  #acknowledge(fastPath: FastPath, write: number, fsyncMicros: number): void {
-    const durable = fastPath.durable(write, fsyncMicros);
-    if (durable === null) return;
-    const { key, round, leaseMillis } = fastPath.leader;
-    this.#options.frames!.reply(key, this.#fastPathFrames!.reply(durable, round, leaseMillis, fsyncMicros));
+  /** Forgets the writes up to `ticket`. Returns the number of the last of them; 0 if there is none. */
+  #finish(ticket: number): number {
+    const done = this.#tickets.findLastIndex((one) => one.ticket <= ticket) + 1;
+    return this.#tickets.splice(0, done).at(-1)?.write ?? 0;
   }
 
   #repairsDurable(ticket: number): void {
@@ -148,13 +173,14 @@ export class ScribeDriver {
 
   stop(): void {
     this.#stopped = true;
-    this.#fastPath = null;
+    this.#revoke();
+    this.#cancelRenewal?.();
     this.#events.clear();
     this.#timer.stop();
   }
 
   #handle(event: ScribeEvent): void {
-    this.#fastPath = null;
+    this.#revoke();
     let heard: ScribeEvent | null;
     try {
       heard = this.#space.allow(event);

@@ -1,19 +1,12 @@
 /** Stores the log of one scribe in a journal on disk. The simulator replaces this store with a simulated disk. */
 
+import type { NativeLink } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { Persist, ReadLog, ScribeStart } from '../../core/effects.ts';
-import {
-  type Batch,
-  type FoundConfiguration,
-  type Index,
-  lastIndex,
-  type SnapshotBase,
-  type Term,
-} from '../../core/types.ts';
+import type { FastPathGrant, FastPathProgress, Persist, ReadLog, ScribeStart } from '../../core/effects.ts';
+import { type Batch, type FoundConfiguration, type Index, lastIndex, type SnapshotBase } from '../../core/types.ts';
 import type { Journal } from '../../storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
-import { APPEND_HEAD_BYTES } from '../../wire/fast-path-frames.ts';
 import type { FreeSpace } from './space-queue.ts';
 
 /** The first and the last index of consecutive log entries. */
@@ -144,11 +137,22 @@ export class JournalStore implements LogStore {
     }
   }
 
-  /** Writes an append up to entry `tail`. Returns its ticket; 0 if it is invalid or does not fit. Throws the journal's errors. */
-  writeFrame(frame: Uint8Array, tail: Index, commit: Index, term: Term): number {
-    const ticket = this.#journal.appendReceived(frame, APPEND_HEAD_BYTES, this.headroomBytes, commit, term);
-    if (ticket !== 0) this.sizes.appended(tail, frame.length - APPEND_HEAD_BYTES);
-    return ticket;
+  grantFastPath(link: NativeLink, grant: FastPathGrant, validMillis: number, onHandedBack: () => void): boolean {
+    return this.#journal.grantFastPath(link, grant, validMillis, this.headroomBytes, onHandedBack);
+  }
+
+  renewFastPath(validMillis: number): FastPathProgress | null {
+    return this.#measured(this.#journal.renewFastPath(validMillis, this.headroomBytes));
+  }
+
+  revokeFastPath(): FastPathProgress | null {
+    return this.#measured(this.#journal.revokeFastPath());
+  }
+
+  #measured(progress: FastPathProgress | null): FastPathProgress | null {
+    if (progress !== null && progress.appendedBytes > 0)
+      this.sizes.appended(progress.writes.at(-1)!.tail, progress.appendedBytes);
+    return progress;
   }
 
   repair(batch: Batch): number {

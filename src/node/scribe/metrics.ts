@@ -39,11 +39,14 @@ export class ScribeMetrics {
   }
 
   /** `measured` is called each time the free space was read, which is at least every few seconds. */
-  async start(core: Pick<ScribeCore, 'commit' | 'following'>, measured: () => void): Promise<void> {
+  async start(
+    driver: { readonly core: Pick<ScribeCore, 'commit' | 'following'> },
+    measured: () => void,
+  ): Promise<void> {
     this.history.sample(
-      () => core.commit.index,
+      () => driver.core.commit.index,
       this.syncs,
-      () => this.readiness.sample(core.following),
+      () => this.readiness.sample(driver.core.following),
     );
     this.#measured = measured;
     await this.measureSpace();

@@ -4,7 +4,6 @@ import { systemClock } from '../../base/clock.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
 import { isNonVoter, membersOf } from '../../core/quorum.ts';
-import type { ScribeCore } from '../../core/scribe/core.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
@@ -45,16 +44,17 @@ import type { Unarchived } from './retention/plan.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 /** What the log says of the packs that are left to the archive. */
-const coldByLog = (
-  core: Pick<ScribeCore, 'peers' | 'configuration' | 'commit' | 'durableTail'>,
-): Pick<KeeperOptions, 'coldThrough' | 'committedColdThrough'> => ({
-  coldThrough: () => core.peers.configuration.coldThrough ?? 0,
+const coldByLog = (driver: ScribeDriver): Pick<KeeperOptions, 'coldThrough' | 'committedColdThrough'> => ({
+  coldThrough: () => driver.core.peers.configuration.coldThrough ?? 0,
   // An entry that is not committed may be replaced by one that turns the archive off.
   committedColdThrough: () => {
-    const { id, configuration } = core.configuration;
-    return id.index > Math.min(core.commit.index, core.durableTail.index) ? null : (configuration.coldThrough ?? 0);
+    const { id, configuration } = driver.core.configuration;
+    return id.index > reachedBy(driver.core) ? null : (configuration.coldThrough ?? 0);
   },
 });
+
+/** The last entry that is both committed and on this disk. */
+const reachedBy = ({ commit, durableTail }: ScribeDriver['core']): Index => Math.min(commit.index, durableTail.index);
 
 const DEFAULT_MAX_UNARCHIVED_BYTES = 16 * 1024 ** 3;
 
@@ -185,7 +185,7 @@ export class ScribeNode {
     const log = options.logger ?? silentLogger;
     // Reject bad options before any file or port is opened.
     const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
-    const transport = await selectTransport(options.transport ?? 'auto', opened.security);
+    const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'scribe');
     const reachedAt = options.advertise ?? addressOf(options.host, options.port);
     let fail: (error: unknown) => void = () => {};
     const failed = new Promise<unknown>((resolve) => {
@@ -213,7 +213,7 @@ export class ScribeNode {
       ...(options.allowBuffered === undefined ? {} : { allowBuffered: options.allowBuffered }),
       ...options.writing,
       onDurable: (ticket, micros) => {
-        metrics.syncs.record(micros);
+        if (driver?.isGranted !== true) metrics.syncs.record(micros);
         driver?.durable(ticket, micros);
         objects?.durable(ticket);
         logStart?.durable();
@@ -294,7 +294,6 @@ export class ScribeNode {
             driver?.step({ kind: 'linkDown', from });
             if (driver?.core.leader === null) metrics.readiness.forget();
           },
-          takes: (from, frame) => driver?.takes(from, frame) === true,
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
@@ -339,9 +338,15 @@ export class ScribeNode {
           mendSoon();
           return true;
         },
-        frames: {
+        fastPath: {
           store: logStore,
-          reply: (to, frame) => (awaitsCopies() ? mendSoon() : links.sendFrame(to, frame)),
+          // Its replies could not be held back.
+          linkTo: (leader) => (isJoining() ? null : links.nativeLinkTo(leader)),
+          synced: (micros) => metrics.syncs.record(micros),
+          moved: () => {
+            logStart?.durable();
+            packs?.heardLog();
+          },
         },
         want: (addresses) => {
           peers = addresses;
@@ -363,34 +368,35 @@ export class ScribeNode {
         packBytes,
       });
       logStart.moveUp();
-      const { core } = driver;
+      const running = driver;
       const uploads: UploadValidation = new UploadValidation({
         store,
-        core,
+        driver,
         logStart,
         history: metrics.history,
       });
-      const others = () => membersOf(core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
+      const others = () =>
+        membersOf(running.core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
       const mending = {
         access: { clusterId, security: opened.security },
         log,
-        peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
-        enough: () => Math.max(1, others().length - storageOf(core.peers.configuration).quorum + 1),
+        peers: () => (running.core.mayStore ? others().map(({ address }) => address) : null),
+        enough: () => Math.max(1, others().length - storageOf(running.core.peers.configuration).quorum + 1),
       };
       objectRepair = new ObjectRepair({
         ...mending,
         uploads,
         logStart: () => journal.sublog(CLUSTER_SUBLOG).logStart.index,
-        tail: () => core.tail.index,
+        tail: () => running.core.tail.index,
       });
       const start = logStart;
       const keeper: PackKeeper = new PackKeeper({
         files: packFiles,
         archive,
         log,
-        mayStore: () => core.mayStore,
-        reached: () => Math.min(core.commit.index, core.durableTail.index),
-        ...coldByLog(core),
+        mayStore: () => running.core.mayStore,
+        reached: () => reachedBy(running.core),
+        ...coldByLog(running),
         headroomBytes: async () =>
           start.headroomForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
       });
@@ -424,7 +430,7 @@ export class ScribeNode {
         zone,
         opened,
       });
-      void metrics.start(core, () => {
+      void metrics.start(running, () => {
         start.moveUp();
         keeper.measured(start.headroomForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
       });

@@ -11,9 +11,10 @@ import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Alarm, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
-import type { Message, PeerKey } from '../../core/messages.ts';
+import { commitQuorumOf } from '../../core/quorum.ts';
 import type { Batch, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
 import { WorkerCore } from '../../core/worker/core.ts';
+import type { Links } from '../../net/links/links.ts';
 import { encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
 import { Applier, type ApplyTarget, type LiveState, type Reader } from './apply/applier.ts';
 import { CommitTally } from './apply/commit-tally.ts';
@@ -45,8 +46,7 @@ interface WorkerDriverOptions {
   /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
   readonly loggedClock: LoggedClock;
   readonly log: Logger;
-  /** Queue a message for a peer. Returns false if there is no link. A `linkDown` event also reports a lost link. */
-  send(to: PeerKey, message: Message): boolean;
+  readonly links: Pick<Links, 'sendAll' | 'awaitQuorum' | 'heldMillisOf'>;
   /** Called when the state machine's thread has died and this driver has stopped. */
   failed(error: unknown): void;
   /** Called when this driver has stopped, because the scribes have dropped log entries that it needs. The worker must
@@ -81,7 +81,7 @@ export class WorkerDriver {
   readonly #events = new EventQueue<WorkerEvent>((event) => {
     const now = this.#clock.now();
     if (event.kind === 'message' && event.message.kind === 'appendReply')
-      this.#options.metrics.heard(event.from, event.message, now);
+      this.#options.metrics.heard(event.from, event.message, now - this.#options.links.heldMillisOf(event.from));
     const before = this.#core.timestampMillis;
     const effects = this.#core.step(event, now);
     const { timestampMillis, role } = this.#core;
@@ -264,11 +264,18 @@ export class WorkerDriver {
 
   #perform(effects: WorkerEffects, now: number): void {
     if (effects.truncatedFrom !== null) this.#proposals.truncated(effects.truncatedFrom);
-    for (const { to, message } of effects.sends) this.#options.send(to, message);
+    if (effects.sends.length > 0) this.#options.links.sendAll(effects.sends);
+    if (effects.commits.length > 0 || effects.changed) this.#awaitQuorum();
     if (effects.commits.length > 0) this.#committed(effects.commits, now);
     if (effects.readable.length + effects.refusedReads.length > 0) this.#answerReads(effects);
     if (effects.transfers.length + effects.alarms.length > 0) this.#report(effects);
     if (effects.changed) this.#changed();
+  }
+
+  #awaitQuorum(): void {
+    const { role, configuration, commit } = this.#core;
+    // In a joint configuration it may take more scribes, but never fewer.
+    this.#options.links.awaitQuorum(role === 'leader' ? commitQuorumOf(configuration.configuration) : 0, commit);
   }
 
   #answerReads({ readable, refusedReads }: WorkerEffects): void {

@@ -230,7 +230,7 @@ export class WorkerIncarnation {
       metrics: this.#options.metrics,
       random,
       loggedClock: this.#options.loggedClock,
-      send: (to, message) => this.#links.send(to, message),
+      links: this.#links,
       failed: (cause) => void this.#end(cause, 0),
       outdated: (index) => {
         const cause = new ScriptoriumError('RANGE_GONE', `the scribes have dropped the log up to ${index}`);

@@ -178,7 +178,7 @@ export abstract class BareWorker implements LogService {
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
-      const transport = await selectTransport(options.transport ?? 'auto', opened.security);
+      const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker');
       const machine = isEngine(given)
         ? given
         : {

@@ -26,16 +26,27 @@ const credentials = await Credentials.open(
 );
 after(() => credentials.close());
 
-for (const choice of ['uws', 'ws', 'tls'] as const) {
-  describe(`transport ${choice}`, { skip: choice === 'uws' && UWS_DOES_NOT_LOAD }, async () => {
-    const transport = await (choice === 'tls'
-      ? selectTransport('auto', { credentials, insecure: false })
-      : selectTransport(choice));
+/** The transports of the side that listens, and of the side that dials. Old and new servers mix. */
+const CASES = {
+  uws: { name: 'uws', listens: 'uws', dials: 'uws' },
+  ws: { name: 'ws', listens: 'ws', dials: 'ws' },
+  tls: { name: 'tls', listens: 'ws', dials: 'ws' },
+  native: { name: 'ws', listens: 'auto', dials: 'auto' },
+  'native, with TLS': { name: 'tls', listens: 'auto', dials: 'auto' },
+  'uws, dialled natively': { name: 'uws', listens: 'uws', dials: 'auto' },
+  'tls, dialled natively': { name: 'tls', listens: 'ws', dials: 'auto' },
+} as const;
+
+for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
+  describe(`transport ${title}`, { skip: choice === 'uws' && UWS_DOES_NOT_LOAD }, async () => {
+    const security = { credentials: choice === 'tls' ? credentials : null, insecure: false };
+    const listening = await selectTransport(listens, security, 'scribe');
+    const transport = listens === dials ? listening : await selectTransport(dials, security, 'worker');
     const context = choice === 'tls' ? credentials.context : undefined;
     const started: Server[] = [];
     const relays: Relay[] = [];
     const serve = async (limits: Limits = LIMITS): Promise<Server> => {
-      const server = await Server.start(transport, limits);
+      const server = await Server.start(listening, limits);
       started.push(server);
       return server;
     };
@@ -64,7 +75,12 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       return Promise.all(started.map((server) => server.listener.close()));
     });
 
-    it('is the implementation that was asked for', () => assert.equal(transport.name, choice));
+    it('is the implementation that was asked for', async () => {
+      const { near, far } = await pair();
+      assert.equal(listening.name, choice);
+      assert.equal(far.link!.native != null, listens === 'auto');
+      assert.equal(near.link!.native != null, dials === 'auto' && (listens === 'auto' || choice === 'tls'));
+    });
 
     it('keeps frames whole and in order, both ways', async () => {
       const { near, far } = await pair();
@@ -262,7 +278,7 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       const { near, far } = await pair();
       const memories = new Set<ArrayBufferLike>();
       near.onFrame = (frame) => memories.add(frame.buffer);
-      far.onFrame = choice === 'uws' ? far.onFrame : near.onFrame;
+      far.onFrame = choice === 'uws' || listens !== dials ? far.onFrame : near.onFrame;
       for (let turn = 1; turn <= 3; turn += 1) {
         near.link!.send(pattern(10, turn));
         await far.frameCount(turn);
@@ -311,13 +327,13 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
 
     it('refuses a port that is taken with PORT_IN_USE', async () => {
       const server = await serve();
-      await assert.rejects(Server.start(transport, LIMITS, server.listener.port), { code: 'PORT_IN_USE' });
+      await assert.rejects(Server.start(listening, LIMITS, server.listener.port), { code: 'PORT_IN_USE' });
     });
 
     it('closing the listener closes every link and frees the port at once', async () => {
       const { server, near, far } = await pair();
       await server.listener.close();
-      const again = await Server.start(transport, LIMITS, server.listener.port);
+      const again = await Server.start(listening, LIMITS, server.listener.port);
       await again.listener.close();
       await Promise.all([near.untilClosed(), far.untilClosed()]);
       assert.equal(near.closes[0]!.code, 1001);

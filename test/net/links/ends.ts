@@ -126,20 +126,25 @@ export async function rawExchange(port: number, bytes: string | Uint8Array, cont
   return Buffer.concat(received).toString('latin1');
 }
 
-/** With a `context`, the connection has TLS. */
+/** With a `context`, the connection has TLS, which the addon serves if the port lets it. */
 export async function rawConnect(port: number, context?: SecureContext): Promise<Socket> {
   const at = { host: '127.0.0.1', port };
   const socket =
     context === undefined
       ? connect(at)
-      : secureConnect({ ...at, secureContext: context, checkServerIdentity: () => undefined });
+      : secureConnect({
+          ...at,
+          secureContext: context,
+          ALPNProtocols: ['scriptorium-native'],
+          checkServerIdentity: () => undefined,
+        });
   await once(socket, context === undefined ? 'connect' : 'secureConnect');
   return socket;
 }
 
-/** The request that turns a raw connection into a WebSocket. */
+/** The request that turns a raw connection into a WebSocket, which the addon reads if the port lets it. */
 export const UPGRADE =
-  'GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n' +
+  'GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nscriptorium-native: 1\r\n' +
   'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n';
 
 /** A raw connection that has been upgraded. */

@@ -6,7 +6,7 @@ import type { Writable } from 'node:stream';
 import { describe, it, test } from 'node:test';
 import * as ws from 'ws';
 import {
-  answerTo,
+  acceptanceOf,
   failureIn,
   type Head,
   newKey,
@@ -29,11 +29,11 @@ function headOf(...parts: readonly string[]): Head | null | undefined {
 
 test('a request is understood wherever it is cut, and what follows it is kept', () => {
   const key = newKey();
-  const request = upgradeRequest('host:1', key);
+  const request = upgradeRequest('host:1', key, false);
   for (let cut = 1; cut < request.length; cut++) {
     const head = headOf(request.slice(0, cut), `${request.slice(cut)}\x82\x00`)!;
     assert.deepEqual([...head.rest], [0x82, 0]);
-    const answer = headOf(answerTo(head).text)!;
+    const answer = headOf(acceptanceOf(head, false))!;
     assert.equal(failureIn(answer, key), null);
     assert.notEqual(failureIn(answer, newKey()), null);
   }

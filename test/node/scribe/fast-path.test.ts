@@ -1,9 +1,9 @@
-/** Two scribes on real journals get the same frames and events. One has a fast path. Nothing may tell them apart. */
+/** Two scribes on real journals get the same frames and events. One has the C++ rule of the fast path. Nothing may tell them apart. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crc32c } from '../../../src/base/addon/addon.ts';
+import { crc32c, type NativeLink } from '../../../src/base/addon/addon.ts';
 import { isScriptoriumError } from '../../../src/base/errors.ts';
-import type { Persist, ScribeEvent } from '../../../src/core/effects.ts';
+import type { FastPathGrant, Persist, ScribeEvent } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, lastIndex } from '../../../src/core/types.ts';
 import { ScribeDriver } from '../../../src/node/scribe/driver.ts';
@@ -11,14 +11,15 @@ import { JournalStore, recoverLog } from '../../../src/node/scribe/log-store.ts'
 import type { Journal } from '../../../src/storage/journal.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
-import { encodeEntry } from '../../../src/wire/batch/entries.ts';
-import { APPEND_HEAD_BYTES, FastPathFrames } from '../../../src/wire/fast-path-frames.ts';
+import { EntryWriter } from '../../../src/wire/batch/entries.ts';
 import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
+import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../sim/stepped-fast-path.ts';
 import { freshJournal, IDENTITY } from '../../storage/temporary.ts';
 
 const ROUNDS = 6000;
+const APPEND_HEAD_BYTES = 89;
 const WORKERS = ['a', 'b'].map((name) => {
   const identity = { workerId: name, incarnation: name.repeat(32), address: `${name}:1` };
   return { key: `worker:${identity.incarnation}` as PeerKey, peer: { role: 'worker', identity } as const };
@@ -38,6 +39,8 @@ class Scribe {
   readonly driver: ScribeDriver;
   readonly journal: Journal;
   taken = 0;
+  readonly #fastPath: SteppedFastPath;
+  #leader: PeerKey | null = null;
   #said: unknown[] = [];
 
   constructor(
@@ -47,15 +50,39 @@ class Scribe {
     hasFastPath: boolean,
   ) {
     const reply = (to: PeerKey, frame: Uint8Array): boolean => this.#said.push([to, decodeMessage(frame)]) > 0;
-    this.journal = journal;
+    const fastPath = new SteppedFastPath(() => clock.now());
+    const effects: FastPathEffects = {
+      append: (bytes) => intactBatches(bytes)?.reduce((_, batch) => journal.append(batch.bytes), 0) ?? 0,
+      saveCommitHint: (index, term) => journal.saveCommitHint(0, { index, term }),
+      reply: (frame) => reply(this.#leader!, frame),
+    };
+    this.#fastPath = fastPath;
+    this.journal = Object.assign(journal, {
+      grantFastPath(
+        _link: NativeLink,
+        grant: FastPathGrant,
+        validMillis: number,
+        _bytes: number,
+        handBack: () => void,
+      ) {
+        fastPath.grant(grant, effects, handBack);
+        return fastPath.renew(validMillis, 0) !== null;
+      },
+      renewFastPath: (validMillis: number) => fastPath.renew(validMillis, 0),
+      revokeFastPath: () => fastPath.revoke(),
+    });
     this.store = new Store(journal);
+    const linkTo = (leader: PeerKey): NativeLink => {
+      this.#leader = leader;
+      return {} as NativeLink;
+    };
     this.driver = new ScribeDriver({
       store: this.store,
       start,
       timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 400, presumedLeaseMillis: 0 },
       clock,
       send: (to, message) => reply(to, encodeMessage(message)),
-      ...(hasFastPath && { frames: { store: this.store, reply } }),
+      ...(hasFastPath && { fastPath: { store: this.store, linkTo, synced() {}, moved() {} } }),
       want: () => undefined,
       failed: (error) => assert.fail(error as Error),
       repaired: () => undefined,
@@ -71,7 +98,7 @@ class Scribe {
   }
 
   receive(from: PeerKey, frame: Uint8Array): void {
-    if (this.driver.takes(from, frame)) return void this.taken++;
+    if (from === this.#leader && this.#fastPath.takes(frame)) return void this.taken++;
     let message: Message;
     try {
       message = decodeMessage(frame);
@@ -82,11 +109,20 @@ class Scribe {
     this.driver.step({ kind: 'message', from, message });
   }
 
-  /** Its state, and what it has said since the last call. */
-  observe(): unknown {
+  durable(ticket: number, fsyncMicros: number): void {
+    if (!this.#fastPath.durable(ticket, fsyncMicros)) this.driver.durable(ticket, fsyncMicros);
+  }
+
+  /** What it has said since the last call. */
+  said(): unknown[] {
+    return this.#said.splice(0);
+  }
+
+  /** This makes the core take over from the fast path, so several appends must lie between two calls. */
+  state(): unknown {
     const { hardState, tail, durableTail, commit, following } = this.driver.core;
     const stored = { ...this.journal.sublog(0), position: this.store.sizes.position };
-    return { said: this.#said.splice(0), hardState, tail, durableTail, commit, following, stored };
+    return { hardState, tail, durableTail, commit, following, stored };
   }
 }
 
@@ -108,13 +144,16 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
   let firstIndex = prev.index + 1;
   return Array.from({ length: 1 + random.integer(0, 3) }, () => {
     const place = { term, firstIndex, timestampMillis: 5 };
-    const body = Array.from({ length: 1 + random.integer(0, 2) }, () =>
-      encodeEntry(new Uint8Array(random.integer(0, 9))),
-    );
+    const count = 1 + random.integer(0, 3);
+    const entries = new EntryWriter();
+    const call = { session: 3, key: 4, sequence: 2, firstOpen: 1, count };
+    for (let entry = 0; entry < count; entry++)
+      entries.append(new Uint8Array(random.integer(0, 9)), entry === 0 && random.integer(0, 2) === 0 ? call : null);
+    const body = entries.take().section;
     const isNoop = random.integer(0, 40) === 0;
     const batch = isNoop
       ? encodeNoopBatch(place)
-      : encodeBatch({ ...place, kind: body.length % 2 === 0 ? 'synthetic' : 'command', count: body.length, body });
+      : encodeBatch({ ...place, kind: count === 2 ? 'synthetic' : 'command', count, body });
     firstIndex = lastIndex(batch) + 1;
     return batch;
   });
@@ -132,11 +171,13 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
   const rarely = (times: number): boolean => random.integer(0, times) === 0;
   let [leader, rival] = WORKERS as [Worker, Worker];
   let term = 2;
+  let leaseMillis = 0;
   let unsynced: number[] = [];
   for (const { key, peer } of WORKERS) step({ kind: 'linkUp', from: key, peer });
 
   const append = (round: number): void => {
     if (core.hardState.term > term || rarely(300)) [leader, rival, term] = [rival, leader, core.hardState.term + 1];
+    if (rarely(30)) leaseMillis = random.integer(0, 600);
     const prev = rarely(40) ? { ...core.tail, index: core.tail.index + 1 } : core.tail;
     const message: Append = {
       kind: 'append',
@@ -147,7 +188,7 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
       commit: Math.max(0, prev.index - 6 + random.integer(0, 14)),
       round: Math.max(0, round - random.integer(0, 9)),
       echo: rarely(30),
-      leaseMillis: random.integer(0, 600),
+      leaseMillis,
       leaderTimeoutMillis: random.integer(0, 300),
     };
     const frame = Buffer.from(encodeMessage(message));
@@ -179,22 +220,14 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
       step({ kind: 'repaired', batch });
     } else if (unsynced.length > 0 && rarely(3)) {
       const count = 1 + random.integer(0, unsynced.length);
-      for (const { driver } of both) driver.durable(unsynced[count - 1]!, round);
+      for (const one of both) one.durable(unsynced[count - 1]!, round);
       unsynced = unsynced.slice(count);
     } else append(round);
     unsynced.push(plain.store.ticket);
-    assert.deepEqual(fast.observe(), plain.observe(), `round ${round}`);
+    assert.deepEqual(fast.said(), plain.said(), `round ${round}`);
+    if (rarely(6)) assert.deepEqual(fast.state(), plain.state(), `round ${round}`);
   }
   assert.equal(plain.taken, 0);
   assert.ok(fast.taken > ROUNDS / 10, `the fast path took only ${fast.taken} appends`);
   assert.ok(term > 10, `only ${term} terms`);
-});
-
-test('the fast path takes synthetic load, so that a benchmark measures the way of commands', () => {
-  const { incarnation } = WORKERS[0]!.peer.identity;
-  const body = [encodeEntry(new Uint8Array(3)), encodeEntry(new Uint8Array(5))];
-  const batches = [encodeBatch({ kind: 'synthetic', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
-  const rest = { commit: 7, round: 0, echo: false, leaseMillis: 0, leaderTimeoutMillis: 0 };
-  const frame = encodeMessage({ kind: 'append', term: 2, incarnation, prev: { index: 7, term: 2 }, batches, ...rest });
-  assert.ok(new FastPathFrames(2, incarnation).read(frame, 7));
 });

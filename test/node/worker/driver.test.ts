@@ -15,6 +15,7 @@ import { Members } from '../../../src/node/worker/members.ts';
 import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
 import type { EntryWriter } from '../../../src/wire/batch/entries.ts';
 import { appendOf, WORKER_OPTIONS } from '../../core/worker/bench.ts';
+import { linksThrough } from '../../harness/links.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { startHost } from '../machine/hosts.ts';
 
@@ -65,7 +66,7 @@ class Driven {
       random: Math.random,
       loggedClock: new LoggedClock(this.clock, silentLogger),
       log: silentLogger,
-      send: (to, message) => this.#sent.push({ to, message }) > 0,
+      links: linksThrough((send) => this.#sent.push(send)),
       failed: (error) => assert.fail(String(error)),
       poison: this.poison,
       outdated: (index) => assert.fail(`the log up to ${index} was dropped`),

@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "addon/addon_values.h"
+#include "fast_path_rule.h"
 #include "journal/journal.h"
 #include "stepped_queue.h"
 #include "testing/file_fault.h"
@@ -330,6 +331,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["EngineDisk"] = EngineDisk::Define(env);
+  exports["FastPathRule"] = FastPathRule::Define(env);
   return exports;
 }
 

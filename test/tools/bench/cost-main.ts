@@ -141,7 +141,7 @@ async function systemCalls(): Promise<Count> {
     const who = `${Number(pid) === process.pid ? 'leader' : 'scribes'}${pid === thread ? '' : ' (other threads)'}`;
     if (name === 'getppid') writes.push({ calls: [], senders: new Set() });
     else writes.at(-1)?.calls.push(`${who} ${name}`);
-    if (pid === thread && /^(send|write)/.test(name)) writes.at(-1)?.senders.add(pid!);
+    if (/^send/.test(name) || (pid === thread && /^write/.test(name))) writes.at(-1)?.senders.add(pid!);
   }
   const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
   if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);

@@ -19,6 +19,12 @@ const known = (name: string, ...faults: readonly FaultName[]): ServerMutant => (
   faults,
 });
 
+/** For a bug in how the core takes appends, of which it sees few beside a fast path. */
+const withoutFastPath = (mutant: ServerMutant): ServerMutant => ({
+  ...mutant,
+  patches: [...mutant.patches, { file: 'node/scribe/driver.js', find: 'this.#grant();', replace: '' }],
+});
+
 /** A bug that is tried here only. */
 const patched = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
   name,
@@ -44,7 +50,7 @@ const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): 
 
 export const SERVER_MUTANTS: readonly ServerMutant[] = [
   known('the leader counts itself', 'partition'),
-  known('acknowledge before fsync', 'power-loss'),
+  withoutFastPath(known('acknowledge before fsync', 'power-loss')),
   known('a proposal that may still be committed is called not executed', 'kill', 'partition'),
   known('a read is answered before the state machine has applied what the read must see', 'kill'),
   known('reads are served without asking the scribes', 'partition', 'one-way'),
@@ -76,15 +82,6 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
       replace: 'state.advanceCommit(state.log.tail.index);',
     },
     'partition',
-  ),
-  patched(
-    'a scribe reports a write as durable when it has handed it to the disk',
-    {
-      file: 'node/scribe/driver.js',
-      find: 'fastPath.appended(append, this.#options.clock.now());',
-      replace: 'fastPath.appended(append, this.#options.clock.now());\nthis.#acknowledge(fastPath, this.#written, 0);',
-    },
-    'power-loss',
   ),
   patched(
     'all proposals of a batch get the results of the first',

@@ -1,18 +1,23 @@
 /**
- * Chooses the library that serves links. uWebSockets.js is faster, but it is only a server, and does not tell whose
- * certificate a client has. So `ws` dials, and also listens where there are certificates.
+ * Chooses what serves links. Those between workers and scribes are native. For the others, uWebSockets.js is faster than
+ * `ws`, but it is only a server, does not tell whose certificate a client has, and gives no connection away. So `ws` dials,
+ * and also listens where there are certificates, and at a scribe with native links.
  */
+import { addon } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
+import { NativeFramings } from './native-framing.ts';
+import { SocketLink } from './socket-link.ts';
 import type { DialOptions, Transport } from './transport.ts';
 import { listenUws } from './uws.ts';
 import { loadUws, type Uws } from './uws-port.ts';
-import { dialWs, listenWs } from './ws.ts';
+import { type Dialling, dialWs, listenWs } from './ws.ts';
 
-/** `auto` uses uWebSockets.js if the library loads on this machine, and `ws` otherwise. */
+/**
+ * `auto`: the addon serves the links between workers and scribes, and uWebSockets.js, if it loads, the others that a worker
+ * accepts. With `uws` or `ws`, that library serves all links.
+ */
 export type TransportChoice = 'auto' | 'uws' | 'ws';
-
-const ws: Transport = { name: 'ws', listen: listenWs, dial: dialWs };
 
 /** The makers publish on GitHub only. Each release has binaries for a few versions of Node.js: see SECURITY.md. */
 const UWS_RELEASE = process.versions.node.startsWith('20.')
@@ -26,15 +31,47 @@ function whyNotLoaded(error: Error): string {
 }
 
 /**
- * Loads the chosen WebSocket library. Rejects with BAD_OPTION if `choice` is `uws` and its binary does not load, or if
- * there are certificates.
+ * Makes the transport of a client, or of a `server`. Rejects with BAD_OPTION if `choice` is `uws` and its binary does not load,
+ * or if there are certificates.
  */
-export async function selectTransport(choice: TransportChoice, security: Security = LOOPBACK_ONLY): Promise<Transport> {
-  if (security.credentials !== null) return secureTransport(choice, security);
-  if (choice === 'ws') return ws;
+export async function selectTransport(
+  choice: TransportChoice,
+  security: Security = LOOPBACK_ONLY,
+  server?: 'scribe' | 'worker',
+): Promise<Transport> {
+  const { credentials } = security;
+  if (choice === 'uws' && credentials !== null)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'transport uws: uWebSockets.js does not tell whose certificate a client has',
+    );
+  const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
+  const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;
+  const accepting = server === 'scribe' ? native : null;
+  const ws: Transport = {
+    name: credentials === null ? 'ws' : 'tls',
+    ...(native !== null && { nativeLinks: native.links }),
+    ...(nativeUnavailableReason !== null && { nativeUnavailableReason }),
+    listen: (options) => listenWs(options, security, accepting),
+    dial: (options) => (credentials?.isOptional === true ? dialEither : dialWs)(options, { credentials, native }),
+    sendToAll(links, frame) {
+      const own: SocketLink[] = [];
+      for (const link of links) {
+        if (link instanceof SocketLink) own.push(link);
+        else link.send(frame);
+      }
+      SocketLink.sendToAll(own, frame);
+    },
+  };
+  if (choice === 'ws' || credentials !== null || accepting !== null) return ws;
   const library = await tryUws(choice);
   if (library instanceof Error) return { ...ws, uwsUnavailableReason: whyNotLoaded(library) };
-  return { name: 'uws', listen: (options) => listenUws(library, options), dial: dialWs };
+  return { ...ws, name: 'uws', listen: (options) => listenUws(library, options) };
+}
+
+function whyNotNative(choice: TransportChoice, { credentials }: Security): string | null {
+  if (choice !== 'auto') return `the transport ${choice} was chosen`;
+  return credentials === null ? null : addon().whyNoNativeTls();
 }
 
 /**
@@ -54,35 +91,19 @@ async function tryUws(choice: 'auto' | 'uws'): Promise<Uws | Error> {
   return library;
 }
 
-function secureTransport(choice: TransportChoice, security: Security): Transport {
-  if (choice === 'uws')
-    throw new ScriptoriumError(
-      'BAD_OPTION',
-      'transport uws: uWebSockets.js does not tell whose certificate a client has',
-    );
-  const { credentials } = security;
-  return {
-    name: 'tls',
-    listen: (options) => listenWs(options, security),
-    dial: (options) =>
-      credentials?.isOptional === true ? dialEither(options, credentials) : dialWs(options, credentials),
-  };
-}
-
 /** A port without TLS may say nothing to a TLS handshake. */
 const SECURE_MILLIS = 1500;
 
 /** Tries a connection with TLS, and then one without, for peers that have no certificates yet. */
-function dialEither(options: DialOptions, credentials: Security['credentials']): () => void {
+function dialEither(options: DialOptions, dialling: Dialling): () => void {
   let isOver = false;
   const dialPlain = (reason: string): void => {
     if (isOver) return;
-    cancel = dialWs({
-      ...options,
-      failed: (other, isRefused) => options.failed(`with TLS: ${reason}; without: ${other}`, isRefused),
-    });
+    const failed: DialOptions['failed'] = (other, isRefused) =>
+      options.failed(`with TLS: ${reason}; without: ${other}`, isRefused);
+    cancel = dialWs({ ...options, failed }, { ...dialling, credentials: null });
   };
-  let cancel = dialWs({ ...options, failed: dialPlain }, credentials, SECURE_MILLIS);
+  let cancel = dialWs({ ...options, failed: dialPlain }, { ...dialling, timeoutMillis: SECURE_MILLIS });
   return () => {
     isOver = true;
     cancel();

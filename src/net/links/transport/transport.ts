@@ -1,5 +1,6 @@
 /** The interface of all transports: binary frames over a link that may break at any moment and lose frames (R15). */
 
+import type { NativeLink, NativeLinks } from '../../../base/addon/addon.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
 import type { TcpCounts } from '../../../base/tcp-counts.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
@@ -23,6 +24,10 @@ export interface Link {
   readonly certified: CertifiedName | null;
   /** True if the transport never reuses a received frame that covers all of its memory: `keptFrame` need not copy it. */
   readonly givesFramesAway?: boolean;
+  /** Set if the addon reads and writes this link. */
+  readonly native?: NativeLink | null;
+  /** How long the frame that is being reported was held back for a quorum, in milliseconds. Only native links do that. */
+  readonly heldMillis?: number;
   /** What the kernel counted on this connection; null if it does not tell. uWebSockets.js offers no way to ask it. */
   counts?(): TcpCounts | null;
   /**
@@ -46,6 +51,8 @@ export interface LinkHandlers {
   message(frame: Uint8Array): void;
   /** Called when data shows that the peer is alive, for example while a large frame is still arriving. */
   partial?(): void;
+  /** Called when the peer has broken the rules of WebSocket. The link is closed next. */
+  violated?(reason: string): void;
   /** Called exactly once, as the last event of a link. */
   closed(code: number, reason: string): void;
 }
@@ -88,6 +95,12 @@ export interface Transport {
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
   /** Why `auto` chose `ws`, although uWebSockets.js is faster, and what to do about it. */
   readonly uwsUnavailableReason?: string;
+  /** The links between workers and scribes are among these, as far as the other side agrees. */
+  readonly nativeLinks?: NativeLinks;
+  /** Why a server has no native links. */
+  readonly nativeUnavailableReason?: string;
+  /** Sends one frame on several links of this transport, if that is cheaper than one by one. */
+  sendToAll?(links: readonly Link[], frame: Uint8Array): void;
   /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
   listen(options: ListenOptions): Promise<Listener>;
   /** Starts to connect. The returned function cancels the attempt or closes the link. */

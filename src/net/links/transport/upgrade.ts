@@ -3,13 +3,15 @@
  * to hand over a socket differ in Bun and Deno.
  */
 import { createHash } from 'node:crypto';
-import type { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 import { randomHex } from '../../../base/random.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 /** In the answer to a caller without a fit certificate: why it is refused. */
 const REFUSAL_HEADER = 'scriptorium-refusal';
+/** In a request: the dialler can read and write the link natively. In the answer: the acceptor does so too. */
+const NATIVE_HEADER = 'scriptorium-native';
 const MAX_REFUSAL_CHARACTERS = 400;
 /** What a head of HTTP, or the beginning of one, can be. Anything else is refused at once, such as a TLS handshake. */
 const MAY_BE_HEAD = /^[A-Z][\t\r\n -~\x80-\xff]*$/;
@@ -23,7 +25,7 @@ export interface Head {
 }
 
 /** Calls `done` at most once: with null if what arrives is no HTTP. `done` must take over the reading of `socket`. */
-export function readHead(socket: Socket, done: (head: Head | null) => void): void {
+export function readHead(socket: Readable, done: (head: Head | null) => void): void {
   let text = '';
   const read = (bytes: Buffer): void => {
     const before = text.length;
@@ -53,15 +55,20 @@ const UPGRADE = ['Upgrade: websocket', 'Connection: Upgrade'];
 const proofOf = (key: string): string => createHash('sha1').update(`${key}${KEY_SUFFIX}`).digest('base64');
 const printable = (text: string): string => text.slice(0, MAX_REFUSAL_CHARACTERS).replace(/[^ -~]/g, '?');
 
+const nativeIf = (isNative: boolean): readonly string[] => (isNative ? [`${NATIVE_HEADER}: 1`] : []);
+
+export const saysNative = ({ headers }: Head): boolean => headers.get(NATIVE_HEADER) === '1';
+
 export const newKey = (): string => Buffer.from(randomHex(16), 'hex').toString('base64');
 
-export const upgradeRequest = (address: string, key: string): string =>
+export const upgradeRequest = (address: string, key: string, isNative: boolean): string =>
   message(
     'GET / HTTP/1.1',
     `Host: ${printable(address)}`,
     ...UPGRADE,
     `Sec-WebSocket-Key: ${key}`,
     'Sec-WebSocket-Version: 13',
+    ...nativeIf(isNative),
   );
 
 export interface DialFailure {
@@ -87,17 +94,24 @@ const rejection = (status: string, body: string, ...lines: readonly string[]): s
 export const refusal = (reason: string): string =>
   rejection('403 Forbidden', '', `${REFUSAL_HEADER}: ${printable(reason)}`);
 
-/** Returns what to answer to a request, and whether the connection is a WebSocket after that. */
-export function answerTo(head: Head | null): { readonly text: string; readonly isUpgrade: boolean } {
-  const no = (status: string, body = '') => ({ text: rejection(status, body), isUpgrade: false });
-  if (head === null) return no('400 Bad Request');
+/** Returns the answer to a request that is no upgrade to WebSocket; null for one that is. */
+export function rejectionOf(head: Head | null): string | null {
+  if (head === null) return rejection('400 Bad Request', '');
   const { firstLine, headers } = head;
   if (firstLine !== 'GET / HTTP/1.1' || headers.get('upgrade')?.toLowerCase() !== 'websocket')
-    return no('426 Upgrade Required', 'this port speaks the Scriptorium protocol\n');
+    return rejection('426 Upgrade Required', 'this port speaks the Scriptorium protocol\n');
   // Browsers send an Origin header: no web page may connect to a cluster.
-  if (headers.has('origin')) return no('403 Forbidden');
-  const key = headers.get('sec-websocket-key') ?? '';
-  if (!/^[+/0-9A-Za-z]{22}==$/.test(key) || headers.get('sec-websocket-version') !== '13') return no('400 Bad Request');
-  const text = message('HTTP/1.1 101 Switching Protocols', ...UPGRADE, `Sec-WebSocket-Accept: ${proofOf(key)}`);
-  return { text, isUpgrade: true };
+  if (headers.has('origin')) return rejection('403 Forbidden', '');
+  const isValid = /^[+/0-9A-Za-z]{22}==$/.test(keyIn(head)) && headers.get('sec-websocket-version') === '13';
+  return isValid ? null : rejection('400 Bad Request', '');
 }
+
+const keyIn = ({ headers }: Head): string => headers.get('sec-websocket-key') ?? '';
+
+export const acceptanceOf = (head: Head, isNative: boolean): string =>
+  message(
+    'HTTP/1.1 101 Switching Protocols',
+    ...UPGRADE,
+    `Sec-WebSocket-Accept: ${proofOf(keyIn(head))}`,
+    ...nativeIf(isNative),
+  );

@@ -1,6 +1,7 @@
 /**
- * The transport `ws`: WebSocket on Node's sockets. It always dials. It listens if uWebSockets.js does not load, or if there
- * are certificates, which that library does not show. `SocketLink` takes over a connection after the upgrade.
+ * The transport `ws`: WebSocket on Node's sockets. It always dials. It listens if uWebSockets.js does not load, if there are
+ * certificates, which that library does not show, and where links may become native: it gives no connection away.
+ * `SocketLink` takes over a connection after the upgrade.
  */
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -13,10 +14,23 @@ import { LOOPBACK_ONLY, type Security } from '../../security.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { explainTls, isAboutCertificates } from '../../tls/explain.ts';
+import { NativeTlsSocket } from '../../tls/native-socket.ts';
 import { CLOSE_GOING_AWAY } from './close-codes.ts';
+import { type Framing, type FramingOptions, StreamFraming } from './framing.ts';
+import type { NativeFramings } from './native-framing.ts';
 import { SocketLink } from './socket-link.ts';
 import type { DialOptions, Link, Listener, ListenOptions } from './transport.ts';
-import { answerTo, type DialFailure, failureIn, newKey, readHead, refusal, upgradeRequest } from './upgrade.ts';
+import {
+  acceptanceOf,
+  type DialFailure,
+  failureIn,
+  newKey,
+  readHead,
+  refusal,
+  rejectionOf,
+  saysNative,
+  upgradeRequest,
+} from './upgrade.ts';
 
 const UPGRADE_TIMEOUT_MILLIS = 5000;
 const CLOSE_MILLIS = 4000;
@@ -24,19 +38,44 @@ const CLOSE_MILLIS = 4000;
 /** A server may move, so its certificate is checked for its name in the cluster and not for its host. */
 const anyHost = (): undefined => undefined;
 
-function connectTo(address: string, credentials: Credentials | null): Socket {
+type Stream = Socket | NativeTlsSocket;
+
+export interface Dialling {
+  readonly credentials?: Credentials | null;
+  /** Without this, no link is native. */
+  readonly native?: NativeFramings | null;
+  readonly timeoutMillis?: number;
+}
+
+function connectTo(address: string, credentials: Credentials | null, isNative: boolean): Stream {
   const { host, port } = splitAddress(address);
   if (credentials === null) return connect({ host, port, lookup });
-  const named = isIP(host) === 0 && { servername: host };
+  const named = isIP(host) === 0 ? { servername: host } : null;
+  if (isNative)
+    return new NativeTlsSocket(connect({ host, port, lookup }), credentials.settings, named?.servername ?? '');
   return connectTls({ host, port, lookup, ...named, secureContext: credentials.context, checkServerIdentity: anyHost });
 }
 
-export function dialWs(
-  options: DialOptions,
-  credentials: Credentials | null = null,
-  timeoutMillis = UPGRADE_TIMEOUT_MILLIS,
-): () => void {
-  const socket = connectTo(options.address, credentials);
+const socketOf = (stream: Stream): Socket => (stream instanceof NativeTlsSocket ? stream.below : stream);
+
+/**
+ * Whoever has made the TLS handshake keeps the connection. One without TLS is native if both sides say so. `optionsIf` is told
+ * whether it is. Returns null if a connection that must be native has ended, or finds no descriptor.
+ */
+function framingOf(
+  stream: Stream,
+  native: NativeFramings | null,
+  bothAgree: boolean,
+  optionsIf: (isNative: boolean) => FramingOptions,
+): Framing | null {
+  if (stream instanceof NativeTlsSocket) return native!.takeOver(stream, optionsIf(true));
+  const taken = bothAgree && !('encrypted' in stream) ? native?.takeOver(stream, optionsIf(true)) : null;
+  return taken ?? new StreamFraming(stream, optionsIf(false));
+}
+
+export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
+  const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
+  const socket = connectTo(options.address, credentials, native !== null);
   const key = newKey();
   let link: SocketLink | undefined;
   let failure: DialFailure | undefined;
@@ -51,40 +90,62 @@ export function dialWs(
     if (link === undefined) options.failed(failure?.reason ?? 'socket hang up', failure?.isRefused);
   });
   socket.once(credentials === null ? 'connect' : 'secureConnect', () =>
-    socket.write(upgradeRequest(options.address, key)),
+    socket.write(upgradeRequest(options.address, key, native !== null)),
   );
   readHead(socket, (head) => {
     clearTimeout(late);
     const wrong = failureIn(head, key);
     if (wrong !== null) return fail(wrong.reason, wrong.isRefused);
     if (failure !== undefined) return;
+    let certified: CertifiedName | null;
     try {
-      const certified = credentials?.identify(socket as TLSSocket, 'dialled') ?? null;
-      link = new SocketLink(socket, { ...options, remote: options.address, certified, isDialled: true });
+      certified = credentials?.identify(socket as TLSSocket | NativeTlsSocket, 'dialled') ?? null;
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
       return fail(error.message, true);
     }
-    link.start(options.opened(link), head!.rest);
+    const { maxFrameBytes, maxOutboxBytes, address: remote } = options;
+    const framingOptions = { maxFrameBytes, maxOutboxBytes, isDialled: true, answer: '', rest: head!.rest };
+    const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
+    if (framing === null) return fail('the connection has ended, or no further file can be opened');
+    link = new SocketLink(socketOf(socket), framing, { remote, certified });
+    link.start(options.opened(link));
   });
   return () => (link === undefined ? fail('cancelled') : link.close(CLOSE_GOING_AWAY, 'closing'));
 }
 
-export async function listenWs(options: ListenOptions, security: Security = LOOPBACK_ONLY): Promise<Listener> {
+export async function listenWs(
+  options: ListenOptions,
+  security: Security = LOOPBACK_ONLY,
+  native: NativeFramings | null = null,
+): Promise<Listener> {
   const links = new Set<Link>();
-  const connected = (socket: Socket, certified: CertifiedName | null): void => {
-    const leave = (): void => void socket.destroy();
-    socket.on('error', leave).once('end', leave);
-    readHead(socket, (head) => {
-      socket.off('end', leave);
-      const { text, isUpgrade } = answerTo(head);
-      socket.write(text);
-      if (!isUpgrade) return endGently(socket);
+  const { maxFrameBytes, maxOutboxBytes } = options;
+  const connected = (stream: Stream, certified: CertifiedName | null): void => {
+    const leave = (): void => void stream.destroy();
+    stream.on('error', leave).once('end', leave);
+    readHead(stream, (head) => {
+      stream.off('end', leave);
+      const rejection = rejectionOf(head);
+      if (head === null || rejection !== null) {
+        stream.write(rejection!);
+        return endGently(stream);
+      }
+      const framing = framingOf(stream, native, saysNative(head), (isNative) => {
+        return {
+          maxFrameBytes,
+          maxOutboxBytes,
+          isDialled: false,
+          answer: acceptanceOf(head, isNative),
+          rest: head.rest,
+        };
+      });
+      if (framing === null) return leave();
+      const socket = socketOf(stream);
       port.admit(socket);
-      const remote = socket.remoteAddress ?? 'unknown';
-      const link = new SocketLink(socket, { ...options, remote, certified, isDialled: false });
+      const link = new SocketLink(socket, framing, { remote: socket.remoteAddress ?? 'unknown', certified });
       links.add(link);
-      link.start(options.accept(link), head!.rest);
+      link.start(options.accept(link));
       socket.on('close', () => {
         links.delete(link);
         options.closed?.(link);
@@ -99,6 +160,7 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
     hasLoginTimeout: true,
     admitsScribes: true,
     connected,
+    ...(native !== null && { connectedNatively: connected }),
     refused: (remote, error) => options.refused?.(remote, error),
     refusal,
   });

@@ -13,7 +13,7 @@ import type { LogStart } from '../retention/log-start.ts';
 
 export interface UploadValidationOptions {
   readonly store: ObjectStore;
-  readonly core: Pick<ScribeCore, 'mayStore' | 'takes'>;
+  readonly driver: { readonly core: Pick<ScribeCore, 'mayStore' | 'takes'> };
   readonly logStart: Pick<LogStart, 'hasSpaceFor' | 'moveUp'>;
   readonly history: Pick<History, 'note'>;
 }
@@ -31,7 +31,7 @@ export class UploadValidation {
 
   /** False if the snapshot contradicts the log, or is older than its start. */
   takes(snapshot: Snapshot): boolean {
-    return this.#options.core.takes(snapshot);
+    return this.#options.driver.core.takes(snapshot);
   }
 
   /**
@@ -40,8 +40,8 @@ export class UploadValidation {
    * No unproven snapshot beyond the index `covers` is dropped to make room.
    */
   begin(bytes: number | null, covers?: number): Upload {
-    const { core, logStart } = this.#options;
-    if (!core.mayStore) throw refused('this disk belongs to no member of the cluster');
+    const { driver, logStart } = this.#options;
+    if (!driver.core.mayStore) throw refused('this disk belongs to no member of the cluster');
     const expected = bytes ?? this.store.newest?.bytes ?? 0;
     if (!logStart.hasSpaceFor(expected)) {
       this.store.discardThrough(covers); // the worker that stored them may have died

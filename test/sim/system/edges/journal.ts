@@ -1,9 +1,12 @@
 /** The native journal on a simulated disk. A crash keeps what was durable, and a part of the records that followed. */
 import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
-import { BATCH_HEADER_BYTES, decodeBatches } from '../../../../src/wire/batch/batch.ts';
+import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
+import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/batch.ts';
+import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../stepped-fast-path.ts';
 import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
+import type { LinkEnd } from './network.ts';
 import type { Process } from './process.ts';
 
 const SCRUB_MILLIS = 5000;
@@ -82,6 +85,11 @@ class Journal implements NativeJournal {
   /** The logs with the records that are not durable yet. */
   readonly #logs = new Logs();
   readonly #pending: Pending[] = [];
+  readonly #fastPath = new SteppedFastPath(() => this.#owner.world.schedule.now);
+  #lent: LinkEnd | null = null;
+  /** The last record that does not come from the fast path, and the last that the listener was told of. */
+  #awaited = 0;
+  #announced = 0;
   #ticket = 0;
   #repaired = 0;
   #isWriting = false;
@@ -131,20 +139,48 @@ class Journal implements NativeJournal {
     return this.#ticket;
   }
 
-  appendReceived(frame: Uint8Array, offset: number, headroomBytes: number, commit: number, term: number): number {
-    const bytes = frame.length - offset;
-    if (this.#disk.pendingBytes + bytes > MAX_PENDING_BYTES || !this.admits(1, bytes + headroomBytes)) return 0;
-    let batches: readonly StoredBatch[];
-    try {
-      batches = decodeBatches(frame.subarray(offset)).map((batch) => parse(batch.bytes));
-    } catch {
-      return 0;
-    }
-    for (const batch of batches) this.#append(batch);
-    const ticket = this.#ticket;
-    if (commit > 0) this.saveCommitHint(0, commit, term);
+  grantFastPath(
+    links: unknown,
+    _id: number,
+    grant: FastPathGrant,
+    validMillis: number,
+    headroomBytes: number,
+    onHandedBack: () => void,
+  ): boolean {
+    const link = links as LinkEnd;
+    const effects: FastPathEffects = {
+      append: (bytes, headroom) => {
+        const fits =
+          this.#disk.pendingBytes + bytes.length <= MAX_PENDING_BYTES && this.admits(1, bytes.length + headroom);
+        const batches = fits ? intactBatches(bytes) : null;
+        if (batches === null) return 0;
+        return this.#unseen(() => batches.forEach((batch) => void this.#append(parse(batch.bytes))));
+      },
+      saveCommitHint: (index, term) => this.#unseen(() => this.saveCommitHint(0, index, term)),
+      reply: (frame) => link.send(frame),
+    };
+    this.#fastPath.grant(grant, effects, onHandedBack);
+    this.#fastPath.renew(validMillis, headroomBytes);
+    this.#lent = link;
+    link.takes = (frame) => this.#fastPath.takes(frame);
+    return true;
+  }
+
+  renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
+    return this.#fastPath.renew(validMillis, headroomBytes);
+  }
+
+  revokeFastPath(): FastPathProgress | null {
+    if (this.#lent !== null) this.#lent.takes = null;
+    return this.#fastPath.revoke();
+  }
+
+  #unseen(append: () => void): number {
+    const awaited = this.#awaited;
+    append();
+    this.#awaited = awaited;
     this.#owner.after(0, () => this.flush());
-    return ticket;
+    return this.#ticket;
   }
 
   admits(batches: number, bytes: number): boolean {
@@ -205,7 +241,11 @@ class Journal implements NativeJournal {
       this.#persist(count);
       this.#isWriting = false;
       this.#checkSpace();
-      this.#listeners.durable(ticket, Math.round((schedule.now - begunAt) * 1000));
+      const micros = Math.round((schedule.now - begunAt) * 1000);
+      if (!this.#fastPath.durable(ticket, micros) || this.#awaited > this.#announced) {
+        this.#announced = ticket;
+        this.#listeners.durable(ticket, micros);
+      }
       this.flush();
     });
   }
@@ -262,7 +302,8 @@ class Journal implements NativeJournal {
     record.change(this.#logs.of(record.sublog));
     this.#pending.push(record);
     this.#disk.pendingBytes += record.batch?.bytes.length ?? 0;
-    return ++this.#ticket;
+    this.#awaited = ++this.#ticket;
+    return this.#ticket;
   }
 
   #persist(count: number): void {

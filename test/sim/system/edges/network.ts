@@ -1,4 +1,5 @@
 /** The `Transport` of simulated processes. Like TCP, a link keeps the order of its frames and delays them while it is cut. */
+import type { NativeLink } from '../../../../src/base/addon/addon.ts';
 import type {
   DialOptions,
   Link,
@@ -115,7 +116,11 @@ export class Network {
   }
 }
 
-class LinkEnd implements Link {
+export class LinkEnd implements Link {
+  /** The simulated journal gets this link back from it. */
+  readonly native = { links: this, id: 0 } as unknown as NativeLink;
+  /** While the link is lent to a fast path: is offered each frame first. */
+  takes: ((frame: Uint8Array) => boolean) | null = null;
   readonly certified = null;
   readonly givesFramesAway = true;
   readonly remote: string;
@@ -160,7 +165,7 @@ class LinkEnd implements Link {
     this.#transmit(copy.length, () => {
       this.#unreadBytes -= copy.length;
       this.other.received += copy.length;
-      if (this.other.#isOpen) this.other.#handlers?.message(copy);
+      if (this.other.#isOpen && this.other.takes?.(copy) !== true) this.other.#handlers?.message(copy);
     });
     return true;
   }

@@ -1,0 +1,122 @@
+#include "link/connection.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+namespace scriptorium {
+namespace {
+
+constexpr size_t kMinReceiveBytes = 64 << 10;
+
+bool WouldBlock() { return errno == EAGAIN || errno == EINTR; }
+
+}  // namespace
+
+Connection::Connection(int descriptor, const Options& options, std::unique_ptr<TlsSession> tls)
+    : descriptor_(descriptor),
+      options_(options),
+      reader_(!options.is_dialled, options.max_message_bytes),
+      tls_(std::move(tls)),
+      outbox_(tls_ == nullptr ? plain_outbox_ : tls_->output()) {}
+
+Connection::~Connection() { close(descriptor_); }
+
+bool Connection::Receive() {
+  const std::lock_guard lock(mutex_);
+  if (input_ != State::kOpen) return false;
+  ByteQueue& queue = tls_ == nullptr ? reader_.input() : tls_->input();
+  const std::span<uint8_t> space = queue.FreeSpace(kMinReceiveBytes);
+  const ssize_t count = recv(descriptor_, space.data(), space.size(), MSG_DONTWAIT);
+  if (count == 0) input_ = State::kEnded;
+  if (count < 0 && !WouldBlock()) input_ = State::kFailed;
+  if (count <= 0) return false;
+  queue.Filled(static_cast<size_t>(count));
+  received_bytes_ += static_cast<size_t>(count);
+  if (tls_ == nullptr) return true;
+  const size_t waiting = outbox_.size();
+  input_ = tls_->Decrypt(reader_.input());
+  // TLS may answer by itself, as it does to a change of keys. That must not escape the bound.
+  if (outbox_.size() > waiting) Drain();
+  if (outbox_.size() > waiting && outbox_.size() > options_.max_outbox_bytes) Break();
+  return true;
+}
+
+bool Connection::Send(Opcode opcode, std::span<const uint8_t> payload) {
+  const std::lock_guard lock(mutex_);
+  if (has_sent_close_ || is_ending_) return true;
+  if (opcode == Opcode::kBinary && outbox_.size() + payload.size() > options_.max_outbox_bytes) {
+    Break();
+    return false;
+  }
+  has_sent_close_ = opcode == Opcode::kClose;
+  Write(FrameHeader(opcode, payload.size(), options_.is_dialled).bytes(), payload);
+  return true;
+}
+
+void Connection::SendRaw(std::span<const uint8_t> bytes) {
+  const std::lock_guard lock(mutex_);
+  if (!bytes.empty()) Write({}, bytes);
+}
+
+void Connection::Flush() {
+  const std::lock_guard lock(mutex_);
+  Drain();
+}
+
+void Connection::End() {
+  const std::lock_guard lock(mutex_);
+  is_ending_ = true;
+  Drain();
+}
+
+void Connection::Abort() {
+  const std::lock_guard lock(mutex_);
+  Break();
+}
+
+void Connection::Write(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
+  if (is_shut_) return;
+  const bool is_first = outbox_.empty();
+  if (tls_ != nullptr) {
+    if (!tls_->Encrypt(head, rest)) return Break();
+    if (is_first) outbox_.Drop(Transmit(outbox_.bytes(), {}));
+  } else {
+    const size_t sent = is_first ? Transmit(head, rest) : 0;
+    const size_t of_head = std::min(sent, head.size());
+    outbox_.Append(head.subspan(of_head));
+    outbox_.Append(rest.subspan(sent - of_head));
+  }
+  outbox_bytes_ = outbox_.size();
+}
+
+void Connection::Drain() {
+  if (!outbox_.empty()) outbox_.Drop(Transmit(outbox_.bytes(), {}));
+  outbox_bytes_ = outbox_.size();
+  if (is_ending_ && outbox_.empty() && !is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
+}
+
+// Returns how many bytes need not be kept. After an error these are all; what the peer has sent can still be read.
+size_t Connection::Transmit(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
+  iovec parts[] = {{const_cast<uint8_t*>(head.data()), head.size()}, {const_cast<uint8_t*>(rest.data()), rest.size()}};
+  msghdr message{};
+  message.msg_iov = parts;
+  message.msg_iovlen = 2;
+  const ssize_t count = sendmsg(descriptor_, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (count >= 0) return static_cast<size_t>(count);
+  if (WouldBlock()) return 0;
+  // A later frame must not follow a gap, and the peer must learn of it.
+  if (!is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
+  return head.size() + rest.size();
+}
+
+void Connection::Break() {
+  input_ = State::kFailed;
+  is_shut_ = true;
+  outbox_.Drop(outbox_.size());
+  outbox_bytes_ = 0;
+  shutdown(descriptor_, SHUT_RDWR);
+}
+
+}  // namespace scriptorium

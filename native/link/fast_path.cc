@@ -1,0 +1,171 @@
+#include "link/fast_path.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "format/batch.h"
+#include "link/append_layout.h"
+
+namespace scriptorium {
+namespace {
+
+// The entries of a batch, as src/wire/batch/entries.ts and session-header.ts define them.
+constexpr size_t kEntryLengthBytes = 4;
+constexpr uint32_t kHasSession = 0x8000'0000;
+constexpr size_t kSessionHeaderBytes = 24;
+constexpr size_t kMaxEntryBytes = 1 << 20;
+// The samples are for metrics, and must not pile up while nobody asks for them.
+constexpr size_t kMaxSyncSamples = 1 << 14;
+
+uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
+
+// Returns the number of entries in the call that a session header begins; 0 if its numbers are impossible.
+uint32_t CountInCall(const uint8_t* header) {
+  const uint32_t count = Load<uint32_t>(header + 20);
+  return Load48(header + 10) > Load<uint32_t>(header + 16) && (count == 1 || Load48(header) > 0) ? count : 0;
+}
+
+// True if `body` consists of exactly `wanted` entries, and of whole calls (N05).
+bool HasEntries(std::span<const uint8_t> body, uint64_t wanted) {
+  uint64_t count = 0;
+  uint64_t call_end = 0;
+  for (; !body.empty(); ++count) {
+    if (body.size() < kEntryLengthBytes) return false;
+    const uint32_t word = Load<uint32_t>(body.data());
+    const size_t head = word >= kHasSession ? kSessionHeaderBytes : 0;
+    const size_t length = word & ~kHasSession;
+    body = body.subspan(kEntryLengthBytes);
+    if (length < head || length > kMaxEntryBytes + head || length > body.size()) return false;
+    if (head > 0) {
+      const uint32_t in_call = CountInCall(body.data());
+      if (in_call == 0 || count < call_end) return false;
+      call_end = count + in_call;
+    }
+    body = body.subspan(length);
+  }
+  return count == wanted && count >= call_end;
+}
+
+}  // namespace
+
+FastPath::FastPath(const Grant& grant, Effects& effects)
+    : effects_(effects),
+      state_(grant),
+      unfinished_(grant.unfinished.begin(), grant.unfinished.end()),
+      finished_{0, grant.durable},
+      reported_ticket_(unfinished_.empty() ? 0 : unfinished_.back().ticket) {}
+
+void FastPath::Renew(double until_millis, uint64_t headroom_bytes) {
+  until_millis_ = until_millis;
+  headroom_bytes_ = headroom_bytes;
+}
+
+bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
+  using namespace layout::append;
+  if (now_millis >= until_millis_ || !IsContinuation(frame)) return false;
+  const std::span<const uint8_t> batches = frame.subspan(kBatches);
+  const std::optional<uint64_t> tail = TailAfter(batches);
+  if (!tail) return false;
+  if (!batches.empty()) {
+    const uint64_t ticket = effects_.Append(batches, headroom_bytes_);
+    if (ticket == 0) return false;
+    state_.tail = *tail;
+    unfinished_.push_back({ticket, *tail});
+    appended_bytes_ += batches.size();
+  }
+  heard_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
+  heard_at_millis_ = now_millis;
+  state_.round = std::max(state_.round, Load<uint64_t>(&frame[kRound]));
+  const bool is_echo = frame[kEcho] == 1;
+  if (const uint64_t commit = std::min(heard_->commit, *tail); commit > state_.commit) {
+    state_.commit = commit;
+    // An append that only confirms a read must not cause a write. A hint that finds no space is not missed.
+    const uint64_t ticket = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
+    if (ticket != 0) unfinished_.push_back({ticket, *tail});
+  }
+  if (batches.empty() || is_echo) Reply();
+  return true;
+}
+
+bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
+  using namespace layout::append;
+  if (!layout::HasHead(frame, kFrameType, kBatches)) return false;
+  const auto number_at = [&](size_t offset) { return Load<uint64_t>(&frame[offset]); };
+  if (number_at(layout::kTerm) != state_.term) return false;
+  if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
+  if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
+  // The core learns only of the last append. That stands for all earlier promises only if their leases were as long.
+  if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
+  return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
+}
+
+// Returns nothing unless all batches hold commands or synthetic load of this term, and follow the tail without a gap.
+std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) const {
+  uint64_t tail = state_.tail;
+  while (!batches.empty()) {
+    const Result<BatchHeader> parsed = ParseBatchHeader(batches);
+    if (!parsed.ok()) return std::nullopt;
+    const BatchHeader& batch = parsed.value();
+    if (batch.kind != kBatchCommand && batch.kind != kBatchSynthetic) return std::nullopt;
+    if (batch.sublog != 0 || batch.term != state_.term || batch.timestamp_millis > kMaxInteger) return std::nullopt;
+    if (batch.first_index != tail + 1) return std::nullopt;
+    if (!HasEntries(batches.subspan(kBatchHeaderBytes, batch.body_bytes), batch.count)) return std::nullopt;
+    tail = batch.last_index();
+    batches = batches.subspan(batch.bytes());
+  }
+  return tail;
+}
+
+void FastPath::Durable(uint64_t ticket, uint64_t fsync_micros) {
+  durable_ticket_ = ticket;
+  if (unfinished_.empty() || unfinished_.front().ticket > ticket) return;
+  for (; !unfinished_.empty() && unfinished_.front().ticket <= ticket; unfinished_.pop_front()) {
+    finished_ = unfinished_.front();
+  }
+  state_.fsync_micros = fsync_micros;
+  if (syncs_micros_.size() < kMaxSyncSamples) syncs_micros_.push_back(std::min<uint64_t>(fsync_micros, UINT32_MAX));
+  if (finished_.tail > state_.acknowledged) Reply();
+}
+
+// Acknowledges what is durable, and nothing else (R14).
+void FastPath::Reply() {
+  using namespace layout::reply;
+  const uint64_t durable = finished_.tail;
+  state_.acknowledged = std::max(state_.acknowledged, durable);
+  uint8_t frame[kBytes] = {};
+  Store<uint32_t>(frame + layout::kHeadBytes, kBytes);
+  Store<uint32_t>(frame + layout::kType, kFrameType);
+  Store<uint32_t>(frame + layout::kFrameBytes, kBytes);
+  Store<uint64_t>(frame + layout::kTerm, state_.term);
+  std::copy(state_.incarnation.begin(), state_.incarnation.end(), frame + layout::kIncarnation);
+  Store<uint64_t>(frame + kDurableIndex, durable);
+  Store<uint64_t>(frame + kDurableTerm, state_.term);
+  Store<uint64_t>(frame + kRound, state_.round);
+  Store<uint32_t>(frame + kLease, static_cast<uint32_t>(state_.lease_millis));
+  Store<uint64_t>(frame + kFsync, state_.fsync_micros);
+  Store<uint32_t>(frame, layout::HeadChecksum(frame, kBytes));
+  effects_.Reply(frame);
+}
+
+FastPath::Progress FastPath::Report(double now_millis) {
+  std::vector<Write> writes;
+  const auto report = [&](const Write& write) {
+    if (write.ticket <= reported_ticket_) return;
+    reported_ticket_ = write.ticket;
+    writes.push_back(write);
+  };
+  report(finished_);
+  for (const Write& write : unfinished_) report(write);
+  if (heard_) heard_->silent_millis = now_millis - heard_at_millis_;
+  return {.writes = std::move(writes),
+          .durable_ticket = durable_ticket_,
+          .acknowledged = state_.acknowledged,
+          .commit = state_.commit,
+          .round = state_.round,
+          .fsync_micros = state_.fsync_micros,
+          .appended_bytes = std::exchange(appended_bytes_, 0),
+          .heard = std::exchange(heard_, std::nullopt),
+          .syncs_micros = std::exchange(syncs_micros_, {})};
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,212 @@
+#include "link/tls.h"
+
+#include <cstdlib>
+#include <mutex>
+#include <shared_mutex>
+
+#include "link/openssl.h"
+
+namespace scriptorium {
+namespace {
+
+constexpr size_t kTlsRecordBytes = 16 << 10;
+
+// Never destroyed: other threads still run while the process exits.
+const OpenSsl& Ssl() {
+  static const OpenSsl* const library = new OpenSsl();
+  return *library;
+}
+
+// OpenSSL frees its tables when the process exits, without regard for other threads. So the exit waits for the calls
+// that are under way, and then keeps all others out. Handlers run in reverse order, so this one comes first.
+std::shared_mutex& ExitMutex() {
+  static std::shared_mutex* const mutex = [] {
+    std::atexit([] { ExitMutex().lock(); });
+    return new std::shared_mutex();
+  }();
+  return *mutex;
+}
+
+// Errors are queued for each thread, and Node.js reads the same queue.
+std::string TakeTlsError() {
+  const char* reason = Ssl().ERR_reason_error_string(Ssl().ERR_peek_error());
+  Ssl().ERR_clear_error();
+  return reason == nullptr ? "unknown error" : reason;
+}
+
+// Lets OpenSSL read from a session's input() and write to its output().
+const void* QueueMethod() {
+  static const void* const method = [] {
+    void* made = Ssl().BIO_meth_new(OpenSsl::kSourceSink, "scriptorium queues");
+    if (made == nullptr) return made;
+    Ssl().BIO_meth_set_read(made, [](void* bio, char* to, int max_bytes) {
+      ByteQueue& input = static_cast<TlsSession*>(Ssl().BIO_get_data(bio))->input();
+      Ssl().BIO_clear_flags(bio, OpenSsl::kRetryFlags);
+      if (input.empty()) {
+        Ssl().BIO_set_flags(bio, OpenSsl::kRetryRead);
+        return -1;
+      }
+      const size_t count = std::min(input.size(), static_cast<size_t>(max_bytes));
+      std::copy_n(input.bytes().data(), count, reinterpret_cast<uint8_t*>(to));
+      input.Drop(count);
+      return static_cast<int>(count);
+    });
+    Ssl().BIO_meth_set_write(made, [](void* bio, const char* from, int count) {
+      ByteQueue& output = static_cast<TlsSession*>(Ssl().BIO_get_data(bio))->output();
+      output.Append({reinterpret_cast<const uint8_t*>(from), static_cast<size_t>(count)});
+      return count;
+    });
+    Ssl().BIO_meth_set_ctrl(made, [](void*, int command, long, void*) { return long{command == OpenSsl::kFlush}; });
+    return made;
+  }();
+  return method;
+}
+
+// Calls `use` with each certificate of a PEM text and its position. Returns false if there is none, or `use` fails.
+template <typename Use>
+bool UseCertificates(const std::string& text, Use use) {
+  void* bio = Ssl().BIO_new_mem_buf(text.data(), static_cast<int>(text.size()));
+  int count = 0;
+  bool is_used = bio != nullptr;
+  while (void* certificate = is_used ? Ssl().PEM_read_bio_X509(bio, nullptr, nullptr, "") : nullptr) {
+    is_used = use(certificate, count++);
+    Ssl().X509_free(certificate);
+  }
+  Ssl().BIO_free(bio);
+  if (!is_used || count == 0) return false;
+  Ssl().ERR_clear_error();  // The end of the text counts as an error.
+  return true;
+}
+
+bool UseKey(void* context, const std::string& text) {
+  void* bio = Ssl().BIO_new_mem_buf(text.data(), static_cast<int>(text.size()));
+  // Without a passphrase, even an empty one, OpenSSL would ask for it at the terminal.
+  void* key = bio == nullptr ? nullptr : Ssl().PEM_read_bio_PrivateKey(bio, nullptr, nullptr, "");
+  const bool is_used = key != nullptr && Ssl().SSL_CTX_use_PrivateKey(context, key) == 1;
+  Ssl().EVP_PKEY_free(key);
+  Ssl().BIO_free(bio);
+  return is_used;
+}
+
+std::vector<uint8_t> ToDer(const void* certificate) {
+  std::vector<uint8_t> bytes(static_cast<size_t>(std::max(0, Ssl().i2d_X509(certificate, nullptr))));
+  uint8_t* to = bytes.data();
+  if (!bytes.empty()) Ssl().i2d_X509(certificate, &to);
+  return bytes;
+}
+
+}  // namespace
+
+const std::string& WhyNoTls() {
+  static const std::string* const why =
+      new std::string(Ssl().missing.empty() ? "" : "this Node.js does not export " + Ssl().missing + " of OpenSSL 3");
+  return *why;
+}
+
+Result<std::unique_ptr<TlsContext>> TlsContext::Make(const std::string& key, const std::string& certificates,
+                                                     const std::string& authorities) {
+  void* context = Ssl().SSL_CTX_new(Ssl().TLS_method());
+  if (context == nullptr) return Status(Code::kBadOption, TakeTlsError());
+  std::unique_ptr<TlsContext> made(new TlsContext(context));
+  Ssl().SSL_CTX_set_verify(context, OpenSsl::kVerifyPeer, [](int, void*) { return 1; });
+  const auto show = [&](void* certificate, int position) {
+    if (position == 0) return Ssl().SSL_CTX_use_certificate(context, certificate) == 1;
+    return Ssl().SSL_CTX_ctrl(context, OpenSsl::kAddChainCertificate, 1, certificate) == 1;
+  };
+  const auto trust = [&](void* certificate, int) {
+    return Ssl().X509_STORE_add_cert(Ssl().SSL_CTX_get_cert_store(context), certificate) == 1;
+  };
+  // Without tickets no session is resumed, so each connection shows a certificate.
+  const bool is_ready = Ssl().SSL_CTX_ctrl(context, OpenSsl::kSetMinVersion, OpenSsl::kTls13, nullptr) == 1 &&
+                        Ssl().SSL_CTX_set_num_tickets(context, 0) == 1 && UseCertificates(certificates, show) &&
+                        UseKey(context, key) && UseCertificates(authorities, trust);
+  if (!is_ready) return Status(Code::kBadOption, TakeTlsError());
+  return made;
+}
+
+TlsContext::~TlsContext() { Ssl().SSL_CTX_free(context_); }
+
+std::unique_ptr<TlsSession> TlsSession::Make(const TlsContext& context, const Options& options) {
+  std::unique_ptr<TlsSession> made(new TlsSession(Ssl().SSL_new(context.context_)));
+  void* session = made->session_;
+  void* bio = session == nullptr || QueueMethod() == nullptr ? nullptr : Ssl().BIO_new(QueueMethod());
+  if (bio == nullptr) {
+    Ssl().ERR_clear_error();
+    return nullptr;
+  }
+  Ssl().BIO_set_data(bio, made.get());
+  Ssl().BIO_set_init(bio, 1);
+  Ssl().SSL_set_bio(session, bio, bio);
+  if (!options.is_dialled) {
+    Ssl().SSL_set_accept_state(session);
+    return made;
+  }
+  Ssl().SSL_set_connect_state(session);
+  if (!options.server_name.empty()) Ssl().SSL_ctrl(session, OpenSsl::kSetServerName, 0, options.server_name.c_str());
+  const std::string offered = static_cast<char>(options.protocol_name.size()) + options.protocol_name;
+  Ssl().SSL_set_alpn_protos(session, offered.data(), static_cast<unsigned>(offered.size()));
+  Ssl().ERR_clear_error();
+  return made;
+}
+
+TlsSession::~TlsSession() {
+  const std::shared_lock lock(ExitMutex());
+  Ssl().SSL_free(session_);
+}
+
+TlsSession::State TlsSession::Decrypt(ByteQueue& plain) {
+  if (!failure_.empty()) return State::kFailed;
+  const std::shared_lock lock(ExitMutex());
+  // SSL_get_error() would take an error that somebody else has left for this session's.
+  if (Ssl().ERR_peek_error() != 0) Ssl().ERR_clear_error();
+  if (!is_established_) {
+    if (const int result = Ssl().SSL_do_handshake(session_); result != 1) return StateAfter(result);
+    is_established_ = true;
+  }
+  // Each call takes a whole record, and OpenSSL does not read ahead. So nothing is left inside it.
+  while (!input_.empty()) {
+    const int result = Ssl().SSL_read(session_, plain.FreeSpace(kTlsRecordBytes).data(), kTlsRecordBytes);
+    if (result <= 0) return StateAfter(result);
+    plain.Filled(static_cast<size_t>(result));
+  }
+  return State::kOpen;
+}
+
+bool TlsSession::Encrypt(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
+  if (!failure_.empty() || !is_established_) return false;
+  const std::shared_lock lock(ExitMutex());
+  const auto write = [&](std::span<const uint8_t> bytes) {
+    return bytes.empty() || Ssl().SSL_write(session_, bytes.data(), static_cast<int>(bytes.size())) > 0;
+  };
+  // A record of its own would cost the head more than this copy does.
+  uint8_t first[kTlsRecordBytes];
+  const size_t joined = std::min(rest.size(), sizeof first - head.size());
+  std::copy_n(rest.data(), joined, std::copy(head.begin(), head.end(), first));
+  if (write({first, head.size() + joined}) && write(rest.subspan(joined))) return true;
+  failure_ = TakeTlsError();
+  return false;
+}
+
+TlsSession::State TlsSession::StateAfter(int result) {
+  const int error = Ssl().SSL_get_error(session_, result);
+  if (error == OpenSsl::kWantRead) return State::kOpen;
+  if (error == OpenSsl::kZeroReturn) return State::kEnded;
+  failure_ = TakeTlsError();
+  return State::kFailed;
+}
+
+long TlsSession::VerifyResult() const { return Ssl().SSL_get_verify_result(session_); }
+
+std::vector<std::vector<uint8_t>> TlsSession::PeerCertificates() const {
+  const void* own = Ssl().SSL_get0_peer_certificate(session_);
+  if (own == nullptr) return {};
+  std::vector<std::vector<uint8_t>> shown{ToDer(own)};
+  // At a dialler, the chain begins with the peer's own certificate. At the other side it does not.
+  const void* chain = Ssl().SSL_get_peer_cert_chain(session_);
+  for (int at = 0; at < Ssl().OPENSSL_sk_num(chain); ++at) {
+    if (const void* other = Ssl().OPENSSL_sk_value(chain, at); other != own) shown.push_back(ToDer(other));
+  }
+  return shown;
+}
+
+}  // namespace scriptorium

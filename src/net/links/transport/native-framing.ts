@@ -1,0 +1,123 @@
+/**
+ * Links whose bytes the addon reads and writes (native/addon/addon_links.h). Node's socket stays open beside the addon's
+ * copy of its descriptor, and reads nothing: it holds the connection's place in the port, and to destroy it ends the link.
+ */
+import type { Socket } from 'node:net';
+import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
+import { u32At } from '../../../wire/byte-reader.ts';
+import { NativeTlsSocket } from '../../tls/native-socket.ts';
+import type { Framing, FramingHandlers, FramingOptions } from './framing.ts';
+import { BINARY } from './ws-frames.ts';
+
+/** Holds the events of one call of the listener. A larger message comes in memory of its own. */
+const EVENTS_BYTES = 512 * 1024;
+/** u32 link, u32 length, u16 kind, u16 close code, u32 microseconds for which it was held. */
+const EVENT_HEADER_BYTES = 16;
+const [MESSAGE, PING, PONG, CLOSE, VIOLATION, PARTIAL, ENDED] = [1, 2, 3, 4, 5, 6, 7];
+
+/** Node does not document these. */
+interface Internals {
+  readonly _handle?: { readonly fd?: unknown; readStop?(): void; readStart?(): number } | null;
+}
+
+/** The native links of one server. */
+export class NativeFramings {
+  readonly links: NativeLinks;
+  readonly #events = Buffer.allocUnsafeSlow(EVENTS_BYTES);
+  readonly #open = new Map<number, NativeFraming>();
+
+  constructor() {
+    this.links = new (addon().NativeLinks)(this.#events, (bytes, own) => this.#report(bytes, own));
+  }
+
+  /** Returns null if the addon cannot have the connection. One without TLS can then still be used. */
+  takeOver(stream: Socket | NativeTlsSocket, options: FramingOptions): Framing | null {
+    const socket = stream instanceof NativeTlsSocket ? stream.below : stream;
+    const { _handle: handle } = socket as Internals;
+    if (typeof handle?.fd !== 'number' || handle.fd < 0 || handle.readStop === undefined) return null;
+    const session = stream instanceof NativeTlsSocket ? stream.release() : null;
+    if (session === null && stream !== socket) return null; // TLS has ended, and the link must not go on without it
+    const buffered: Buffer[] = [];
+    for (let more = stream.read(); more !== null; more = stream.read()) buffered.push(more);
+    const { isDialled, maxFrameBytes, maxOutboxBytes, answer } = options;
+    const rest = Buffer.concat([options.rest, ...buffered]);
+    const id = this.links.open(handle.fd, isDialled, maxFrameBytes, maxOutboxBytes, Buffer.from(answer), rest, session);
+    if (id === 0) {
+      if (buffered.length > 0) stream.unshift(Buffer.concat(buffered));
+      return null;
+    }
+    handle.readStop();
+    handle.readStart = () => 0;
+    const framing = new NativeFraming(socket, { links: this.links, id });
+    this.#open.set(id, framing);
+    socket.once('close', () => {
+      this.#open.delete(id);
+      this.links.close(id);
+    });
+    return framing;
+  }
+
+  #report(bytes: number, own: Buffer | undefined): void {
+    const events = this.#events;
+    for (let at = 0; at < bytes; ) {
+      const start = at + EVENT_HEADER_BYTES;
+      const end = start + u32At(events, at + 4);
+      const payload = own ?? events.subarray(start, end);
+      this.#open.get(u32At(events, at))?.report(u32At(events, at + 8), u32At(events, at + 12), payload);
+      at = end;
+    }
+  }
+}
+
+class NativeFraming implements Framing {
+  readonly native: NativeLink;
+  heldMillis = 0;
+  readonly #socket: Socket;
+  #handlers: FramingHandlers | undefined;
+
+  constructor(socket: Socket, native: NativeLink) {
+    this.#socket = socket;
+    this.native = native;
+  }
+
+  get received(): number {
+    return this.native.links.received(this.native.id);
+  }
+
+  get outboxBytes(): number {
+    return this.native.links.outboxBytes(this.native.id);
+  }
+
+  start(handlers: FramingHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  send(message: Uint8Array): boolean {
+    return this.native.links.send(BINARY, message, this.native.id);
+  }
+
+  sendControl(opcode: number, payload: Uint8Array): void {
+    this.native.links.send(opcode, payload, this.native.id);
+  }
+
+  end(): void {
+    this.native.links.end(this.native.id);
+  }
+
+  report(kindAndCode: number, heldMicros: number, bytes: Buffer): void {
+    const handlers = this.#handlers;
+    if (handlers === undefined || this.#socket.destroyed) return;
+    const kind = kindAndCode & 0xffff;
+    if (kind === MESSAGE) {
+      this.heldMillis = heldMicros / 1000;
+      handlers.message(bytes);
+      handlers.read(false);
+    } else if (kind === PING) handlers.ping(bytes);
+    else if (kind === PONG) handlers.pong();
+    else if (kind === CLOSE) handlers.closing(kindAndCode >>> 16, bytes.toString());
+    else if (kind === VIOLATION) handlers.violated(kindAndCode >>> 16, bytes.toString());
+    else if (kind === PARTIAL) handlers.read(true);
+    else if (kind === ENDED) handlers.ended();
+    else this.#socket.destroy();
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * TLS by the addon (native/link/tls.h), for a connection that will become a native link: Node cannot hand over a session of
+ * its own. Until then this stream stands in for a `TLSSocket`, so that the same code judges the peer and explains failures.
+ */
+import { X509Certificate } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
+import { addon, type NativeTlsSession } from '../../base/addon/addon.ts';
+
+/** What is used of a connection with TLS before it carries anything. */
+export type SecureSocket = Duplex &
+  Pick<TLSSocket, 'authorized' | 'getPeerX509Certificate' | 'remoteAddress' | 'remotePort'> & {
+    readonly authorizationError: unknown;
+  };
+
+/** A dialler offers this by ALPN. No server selects it: it only tells a port who is to serve the handshake. */
+const PROTOCOL_NAME = 'scriptorium-native';
+const RECORD_HEADER_BYTES = 5;
+/** Several times what a native dialler sends. */
+const MAX_HELLO_BYTES = 8192;
+const NOTHING = Buffer.alloc(0);
+
+/** Whether the first bytes of a TLS handshake come from a native dialler; undefined if more are needed to tell. */
+export function isNativeHello(first: Buffer): boolean | undefined {
+  if (first.includes(PROTOCOL_NAME)) return true;
+  if (first.length < RECORD_HEADER_BYTES) return undefined;
+  return first.length < Math.min(RECORD_HEADER_BYTES + first.readUInt16BE(3), MAX_HELLO_BYTES) ? undefined : false;
+}
+
+/** Node's names for those of OpenSSL's verdicts on a certificate (`X509_V_ERR_…`) that explain.ts knows. */
+const VERDICTS: ReadonlyMap<number, string> = new Map([
+  [2, 'UNABLE_TO_GET_ISSUER_CERT'],
+  [7, 'CERT_SIGNATURE_FAILURE'],
+  [9, 'CERT_NOT_YET_VALID'],
+  [10, 'CERT_HAS_EXPIRED'],
+  [18, 'DEPTH_ZERO_SELF_SIGNED_CERT'],
+  [19, 'SELF_SIGNED_CERT_IN_CHAIN'],
+  [20, 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY'],
+  [21, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
+  [26, 'INVALID_PURPOSE'],
+]);
+
+/** To parse a key takes longer than a handshake. New settings are a new object. */
+const contexts = new WeakMap<SecureContextOptions, object>();
+
+function contextOf(settings: SecureContextOptions): object {
+  const { key, cert, ca } = settings;
+  const context = contexts.get(settings) ?? addon().makeTlsContext(`${key}`, `${cert}`, [ca].flat().join(''));
+  contexts.set(settings, context);
+  return context;
+}
+
+/** By way of PEM, so that Node need not guess the encoding of bytes that a peer has chosen. */
+function certificateOf(encoded: Buffer): X509Certificate {
+  const lines = encoded.toString('base64').replace(/.{1,64}/g, '$&\n');
+  return new X509Certificate(`-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`);
+}
+
+const failure = (code: string, message: string): Error => Object.assign(new Error(message), { code });
+
+/**
+ * Emits `secureConnect` after the handshake. A dialler fails instead if the server's certificate is invalid; an acceptor
+ * must look at `authorized`. It applies no backpressure, so its reader must take or drop all that comes.
+ */
+export class NativeTlsSocket extends Duplex implements SecureSocket {
+  readonly below: Socket;
+  authorized = false;
+  authorizationError: string | null = null;
+  readonly #isDialled: boolean;
+  #session: NativeTlsSession | undefined;
+  #certificate: X509Certificate | undefined;
+  #isEstablished = false;
+
+  /** `serverName`: for a dialler, the host's name or an empty text; null for an acceptor. */
+  constructor(below: Socket, settings: SecureContextOptions, serverName: string | null) {
+    super({ allowHalfOpen: true });
+    this.below = below;
+    this.#isDialled = serverName !== null;
+    below.on('error', (error) => this.destroy(error)).on('close', () => this.destroy());
+    below.on('end', () => this.#ended()).on('data', this.#received);
+    try {
+      this.#session = new (addon().NativeTlsSession)(contextOf(settings), this.#isDialled, serverName, PROTOCOL_NAME);
+    } catch (error) {
+      this.destroy(error as Error);
+    }
+    if (this.#isDialled) this.#received(NOTHING);
+    below.resume();
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.below.remoteAddress;
+  }
+
+  get remotePort(): number | undefined {
+    return this.below.remotePort;
+  }
+
+  getPeerX509Certificate(): X509Certificate | undefined {
+    return this.#certificate;
+  }
+
+  /** Gives the session away; null if the peer has ended it. What it has decrypted until now can still be read from this stream. */
+  release(): NativeTlsSession | null {
+    while (this.below.read() !== null); // emits what is buffered
+    this.below.off('data', this.#received);
+    return this.#session ?? null;
+  }
+
+  override _read(): void {}
+
+  override _write(plain: Buffer, _encoding: string, done: () => void): void {
+    this.#exchange(NOTHING, plain);
+    done();
+  }
+
+  override _final(done: () => void): void {
+    this.below.end(done);
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.below.destroy();
+    done(error);
+  }
+
+  readonly #received = (encrypted: Buffer): void => this.#exchange(encrypted, NOTHING);
+
+  #exchange(arrived: Buffer, toSend: Buffer): void {
+    if (this.#session === undefined || this.destroyed) return;
+    const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
+    // Only a peer that makes TLS answer and never reads can fill the queue.
+    if (encrypted !== null && this.below.writableNeedDrain)
+      this.destroy(failure('ECONNRESET', 'the peer does not read'));
+    else if (encrypted !== null && this.below.writable) this.below.write(encrypted);
+    if (reason !== null) this.destroy(failure(`ERR_SSL_${reason.toUpperCase().replace(/\W/g, '_')}`, reason));
+    if (isEstablished && !this.#isEstablished && !this.destroyed) this.#established(this.#session);
+    if (plain !== null && !this.destroyed) this.push(plain);
+    if (isEnded) this.#ended();
+  }
+
+  #established(session: NativeTlsSession): void {
+    this.#isEstablished = true;
+    const { certificates, verifyResult } = session.peer();
+    try {
+      // Node links the certificates that a peer shows in the same way.
+      for (const bytes of certificates.toReversed())
+        this.#certificate = Object.defineProperty(certificateOf(bytes), 'issuerCertificate', {
+          value: this.#certificate,
+        });
+    } catch (error) {
+      this.destroy(error as Error);
+      return;
+    }
+    this.authorized = verifyResult === 0 && this.#certificate !== undefined;
+    if (!this.authorized) this.authorizationError = VERDICTS.get(verifyResult) ?? `X509_V_ERR ${verifyResult}`;
+    if (this.authorized || !this.#isDialled) this.emit('secureConnect');
+    else this.destroy(failure(`${this.authorizationError}`, `its certificate is invalid: ${this.authorizationError}`));
+  }
+
+  #ended(): void {
+    this.#session = undefined;
+    if (this.#isEstablished) this.push(null);
+    else this.destroy(failure('ECONNRESET', 'the connection was closed before TLS was established'));
+  }
+}

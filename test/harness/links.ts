@@ -1,0 +1,8 @@
+/** Stands in for the links of a worker's driver. */
+import type { Send } from '../../src/core/effects.ts';
+
+export const linksThrough = (send: (one: Send) => void) => ({
+  sendAll: (sends: readonly Send[]): void => sends.forEach((one) => void send(one)),
+  awaitQuorum(): void {},
+  heldMillisOf: (): number => 0,
+});

@@ -1,0 +1,85 @@
+/** Bugs in the fast path are caught by the test that compares a scribe with it to one without. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { before, test } from 'node:test';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+
+const RULE = readFileSync(join(ROOT, 'native/link/fast_path.cc'), 'utf8');
+const COMPARISON = join(ROOT, 'dist/test/node/scribe/fast-path.test.js');
+const OBJECTS = ['addon/addon_values.o', 'units/formats.o', 'units/journal.o'].map((name) =>
+  join(ROOT, 'build/Release/obj.target/scriptorium/native', name),
+);
+const ENTRY = `#include "${ROOT}/test/sim/engine/fast_path_rule.h"
+Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
+  exports["FastPathRule"] = scriptorium::sim::FastPathRule::Define(env);
+  return exports;
+}
+NODE_API_MODULE(rule, Initialize)`;
+
+const MUTANTS = [
+  ['an answer before the sync', 'const uint64_t durable = finished_.tail;', 'const uint64_t durable = state_.tail;'],
+  ['a gap before an append', 'number_at(kPrevIndex) != state_.tail ||', ''],
+  ['a commit index beyond the log', 'std::min(heard_->commit, *tail)', 'heard_->commit'],
+] as const;
+
+const folder = temporaryDirectory();
+
+async function compile(...given: readonly string[]): Promise<void> {
+  const { nodedir } = JSON.parse(
+    readFileSync(join(ROOT, 'build/config.gypi'), 'utf8').replace(/^#.*$/gm, ''),
+  ).variables;
+  const headers = [join(ROOT, 'native'), join(nodedir, 'include/node'), join(ROOT, 'node_modules/node-addon-api')];
+  const flags = ['-std=c++20', '-fPIC', '-DNAPI_DISABLE_CPP_EXCEPTIONS', ...headers.map((path) => `-I${path}`)];
+  const { code, stderr } = await runCommand(process.env.CXX ?? 'c++', ...flags, ...given);
+  assert.equal(code, 0, stderr);
+}
+
+/** Runs the comparison after `preload`. Returns true if it ran, and failed. */
+async function failsAfter(preload: string): Promise<boolean> {
+  const flag = `data:text/javascript,${encodeURIComponent(preload)}`;
+  const { code, stdout, stderr } = await runCommand(
+    process.execPath,
+    '--test-reporter=tap',
+    '--import',
+    flag,
+    COMPARISON,
+  );
+  const hasFailed = /^# fail 1$/m.test(stdout);
+  assert.equal(code !== 0, hasFailed, stdout + stderr);
+  return hasFailed;
+}
+
+async function failsWith(rule: string): Promise<boolean> {
+  const [source, addon] = [join(folder, 'rule.cc'), join(folder, 'rule.node')];
+  writeFileSync(source, rule);
+  await compile('-shared', source, join(folder, 'entry.o'), ...OBJECTS, '-o', addon);
+  return await failsAfter(`process.env.FAST_PATH_RULE = ${JSON.stringify(addon)}`);
+}
+
+before(async () => {
+  writeFileSync(join(folder, 'entry.cc'), ENTRY);
+  await compile('-c', join(folder, 'entry.cc'), '-o', join(folder, 'entry.o'));
+});
+
+test('the rule as it is passes', async () => assert.equal(await failsWith(RULE), false));
+
+for (const [name, find, replace] of MUTANTS)
+  test(`caught: ${name}`, async () => {
+    assert.equal(RULE.split(find).length, 2);
+    assert.ok(await failsWith(RULE.replace(find, replace)));
+  });
+
+test('caught: an append after a newer vote, because the grant outlives a step', async () => {
+  const hook = `export async function load(url, context, next) {
+    const loaded = await next(url, context);
+    if (!url.endsWith('node/scribe/driver.js')) return loaded;
+    const find = /this.#revoke\\(\\);(\\s+let heard)/;
+    const replace = "if (!/ote$/.test(event.message?.kind)) this.#revoke(); else this.#renew();$1";
+    return { ...loaded, source: String(loaded.source).replace(find, replace) };
+  }`;
+  const url = `data:text/javascript,${encodeURIComponent(hook)}`;
+  assert.ok(await failsAfter(`import { register } from 'node:module'; register(${JSON.stringify(url)});`));
+});

@@ -1,0 +1,77 @@
+/** The shipped C++ rule of the fast path without its thread (native/link/fast_path_thread.cc): the caller says when. */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { isScriptoriumError } from '../../src/base/errors.ts';
+import type { FastPathGrant, FastPathProgress } from '../../src/core/effects.ts';
+import type { Batch } from '../../src/core/types.ts';
+import { decodeBatches } from '../../src/wire/batch/batch.ts';
+import { ROOT } from '../harness/root.ts';
+
+/** The first two return the ticket of their last record, or 0 if nothing was written. */
+export interface FastPathEffects {
+  append(batches: Buffer, headroomBytes: number): number;
+  saveCommitHint(index: number, term: number): number;
+  reply(frame: Buffer): void;
+}
+
+interface Rule {
+  renew(untilMillis: number, headroomBytes: number): void;
+  take(effects: FastPathEffects, frame: Uint8Array, nowMillis: number): boolean;
+  durable(effects: FastPathEffects, ticket: number, fsyncMicros: number): void;
+  report(nowMillis: number): FastPathProgress;
+}
+
+/** The variable names a mutant (test/native/mutants.test.ts). */
+const ADDON = process.env.FAST_PATH_RULE ?? join(ROOT, 'build', 'sim', 'engine.node');
+
+const { FastPathRule } = createRequire(import.meta.url)(ADDON) as {
+  readonly FastPathRule: new (grant: FastPathGrant) => Rule;
+};
+
+/** Null if a checksum is wrong. */
+export function intactBatches(bytes: Uint8Array): Batch[] | null {
+  try {
+    return decodeBatches(bytes);
+  } catch (error) {
+    if (isScriptoriumError(error)) return null;
+    throw error;
+  }
+}
+
+export class SteppedFastPath {
+  readonly #now: () => number;
+  #granted: { readonly rule: Rule; readonly effects: FastPathEffects; handBack(): void } | null = null;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  grant(grant: FastPathGrant, effects: FastPathEffects, handBack: () => void): void {
+    this.#granted = { rule: new FastPathRule(grant), effects, handBack };
+  }
+
+  renew(validMillis: number, headroomBytes: number): FastPathProgress | null {
+    this.#granted?.rule.renew(this.#now() + validMillis, headroomBytes);
+    return this.#granted?.rule.report(this.#now()) ?? null;
+  }
+
+  revoke(): FastPathProgress | null {
+    const progress = this.renew(0, 0);
+    this.#granted = null;
+    return progress;
+  }
+
+  /** Offers a frame of the lent link. False: it is for the event loop, and the grant is handed back. */
+  takes(frame: Uint8Array): boolean {
+    const granted = this.#granted;
+    if (granted?.rule.take(granted.effects, frame, this.#now()) === true) return true;
+    granted?.handBack();
+    return false;
+  }
+
+  /** Returns false if there is no grant. */
+  durable(ticket: number, fsyncMicros: number): boolean {
+    this.#granted?.rule.durable(this.#granted.effects, ticket, fsyncMicros);
+    return this.#granted !== null;
+  }
+}
