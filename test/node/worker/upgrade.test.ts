@@ -30,8 +30,8 @@ function withOlderStatus(frame: Uint8Array): Uint8Array {
 /** Whoever listens at a port in `ports` or calls with an id in `ids` is older. It works on the transport `ws`. */
 async function olderBuilds(context: TestContext) {
   const older = { ports: new Set<number>(), ids: new Set<LinkIdentity['id']>() };
-  const transport = await selectTransport('ws');
-  const { listen } = transport;
+  const plain = await selectTransport('ws');
+  const listen = plain.listen.bind(plain);
   const accept = (options: ListenOptions, link: Link) => {
     const isOlder = older.ports.has(options.port);
     const send = link.send.bind(link);
@@ -48,7 +48,7 @@ async function olderBuilds(context: TestContext) {
       },
     };
   };
-  context.mock.method(transport, 'listen', (options: ListenOptions) =>
+  context.mock.method(Object.getPrototypeOf(plain), 'listen', (options: ListenOptions) =>
     listen({ ...options, accept: (link) => accept(options, link) }),
   );
   return older;

@@ -133,7 +133,8 @@ function namesOfCalls(): Map<string, string> {
  * counts the write that a tenth of them undercut. Writes during which a scribe did not answer would look too cheap.
  */
 async function systemCalls(): Promise<Count> {
-  await repeat(propose, SINGLE_WRITES, 1);
+  // Until a journal's window of recent blocks is full, each block takes new memory.
+  await repeat(propose, 3 * SINGLE_WRITES, 1);
   const names = namesOfCalls();
   const writes: { readonly calls: string[]; readonly senders: Set<string> }[] = [];
   for (const [, pid, thread, number] of (await traceWrites()).matchAll(/^ *(\d+)\/(\d+) +NR (\d+)/gm)) {
@@ -146,7 +147,7 @@ async function systemCalls(): Promise<Count> {
   const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
   if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);
   whole.sort((left, right) => left.length - right.length);
-  const working = whole.map((calls) => calls.filter((call) => !/epoll_pwait|futex/.test(call)).length);
+  const working = whole.map((calls) => calls.filter((call) => !/poll|futex/.test(call)).length);
   const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
   const cheapest = whole.slice(0, whole.length / 5);
   const tally = new Tally();

@@ -3,12 +3,12 @@
  * `ws`, but it is only a server, does not tell whose certificate a client has, and gives no connection away. So `ws` dials,
  * and also listens where there are certificates, and at a scribe with native links.
  */
-import { addon } from '../../../base/addon/addon.ts';
+import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
 import { NativeFramings } from './native-framing.ts';
 import { SocketLink } from './socket-link.ts';
-import type { DialOptions, Transport } from './transport.ts';
+import type { DialOptions, Link, Listener, ListenOptions, Transport } from './transport.ts';
 import { listenUws } from './uws.ts';
 import { loadUws, type Uws } from './uws-port.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
@@ -47,26 +47,58 @@ export async function selectTransport(
     );
   const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
   const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;
-  const accepting = server === 'scribe' ? native : null;
-  const ws: Transport = {
-    name: credentials === null ? 'ws' : 'tls',
-    ...(native !== null && { nativeLinks: native.links }),
-    ...(nativeUnavailableReason !== null && { nativeUnavailableReason }),
-    listen: (options) => listenWs(options, security, accepting),
-    dial: (options) => (credentials?.isOptional === true ? dialEither : dialWs)(options, { credentials, native }),
-    sendToAll(links, frame) {
-      const own: SocketLink[] = [];
-      for (const link of links) {
-        if (link instanceof SocketLink) own.push(link);
-        else link.send(frame);
-      }
-      SocketLink.sendToAll(own, frame);
-    },
-  };
-  if (choice === 'ws' || credentials !== null || accepting !== null) return ws;
-  const library = await tryUws(choice);
-  if (library instanceof Error) return { ...ws, uwsUnavailableReason: whyNotLoaded(library) };
-  return { ...ws, name: 'uws', listen: (options) => listenUws(library, options) };
+  const parts = { security, native, accepting: server === 'scribe' ? native : null, nativeUnavailableReason };
+  const needsNode = choice === 'ws' || credentials !== null || parts.accepting !== null;
+  return new WebSocketTransport(parts, needsNode ? null : await tryUws(choice));
+}
+
+interface Parts {
+  readonly security: Security;
+  readonly native: NativeFramings | null;
+  /** The same, if accepted links may be native too. */
+  readonly accepting: NativeFramings | null;
+  readonly nativeUnavailableReason: string | null;
+}
+
+class WebSocketTransport implements Transport {
+  readonly name: Transport['name'];
+  readonly uwsUnavailableReason?: string;
+  readonly nativeLinks?: NativeLinks;
+  readonly nativeUnavailableReason?: string;
+  readonly #parts: Parts;
+  readonly #uws: Uws | null;
+
+  /** `library`: null if uWebSockets.js is not wanted. */
+  constructor(parts: Parts, library: Uws | Error | null) {
+    this.#parts = parts;
+    this.#uws = library instanceof Error ? null : library;
+    this.name = this.#uws !== null ? 'uws' : parts.security.credentials === null ? 'ws' : 'tls';
+    if (library instanceof Error) this.uwsUnavailableReason = whyNotLoaded(library);
+    if (parts.native !== null) this.nativeLinks = parts.native.links;
+    if (parts.nativeUnavailableReason !== null) this.nativeUnavailableReason = parts.nativeUnavailableReason;
+  }
+
+  listen(options: ListenOptions): Promise<Listener> {
+    const { security, accepting } = this.#parts;
+    return this.#uws === null ? listenWs(options, security, accepting) : listenUws(this.#uws, options);
+  }
+
+  dial(options: DialOptions): () => void {
+    const { credentials } = this.#parts.security;
+    return (credentials?.isOptional === true ? dialEither : dialWs)(options, {
+      credentials,
+      native: this.#parts.native,
+    });
+  }
+
+  sendToAll(links: readonly Link[], frame: Uint8Array): void {
+    const own: SocketLink[] = [];
+    for (const link of links) {
+      if (link instanceof SocketLink) own.push(link);
+      else link.send(frame);
+    }
+    SocketLink.sendToAll(own, frame);
+  }
 }
 
 function whyNotNative(choice: TransportChoice, { credentials }: Security): string | null {
