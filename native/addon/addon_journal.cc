@@ -294,9 +294,11 @@ Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   const std::shared_ptr<Link> link = usable_ ? NativeLinks::Find(info[0], info[1]) : nullptr;
   const std::shared_ptr<Connection> connection = link == nullptr ? nullptr : link->Lend();
   if (connection == nullptr) return Napi::Boolean::New(env, false);
-  if (!fast_path_.Grant(*journal_, connection, grant.value(), valid_millis.value(), headroom_bytes.value())) {
+  const Status status =
+      fast_path_.Grant(*journal_, connection, grant.value(), valid_millis.value(), headroom_bytes.value());
+  if (!status.ok()) {
     link->TakeBack(false);
-    return Napi::Boolean::New(env, false);
+    return status.is_short() ? Throw(env, status) : Napi::Boolean::New(env, false);
   }
   lent_ = link;
   on_handed_back_ = Napi::Persistent(info[5].As<Napi::Function>());

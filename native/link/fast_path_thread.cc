@@ -16,14 +16,15 @@ uint64_t TicketOrZero(const Result<uint64_t>& ticket) { return ticket.ok() ? tic
 
 }  // namespace
 
-bool FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant,
-                           double valid_millis, uint64_t headroom_bytes) {
+Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant,
+                             double valid_millis, uint64_t headroom_bytes) {
   {
     const std::lock_guard lock(mutex_);
-    if (is_over_ || is_stopping_) return false;
+    if (is_over_ || is_stopping_) return Status(Code::kClosed, "the journal has failed, or was closed");
     if (wake_descriptor_ < 0) wake_descriptor_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (journal_ == nullptr) {
-      if (wake_descriptor_ < 0 || !thread_.Start([this] { Run(); }).ok()) return false;
+      if (wake_descriptor_ < 0) return Status(Code::kExhausted, "this process can open no further file");
+      if (Status status = thread_.Start([this] { Run(); }); !status.ok()) return status;
       journal_ = &journal;
     }
     link_ = std::move(link);
@@ -35,7 +36,7 @@ bool FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link, c
     rule_->Durable(durable_ticket_, journal.last_durable_micros());
   }
   Wake();
-  return true;
+  return Status();
 }
 
 FastPath::Progress FastPathThread::Renew(double valid_millis, uint64_t headroom_bytes) {

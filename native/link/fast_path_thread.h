@@ -32,9 +32,10 @@ class FastPathThread final : private FastPath::Effects {
   ~FastPathThread() override { Stop(); }
 
   // Only the owner of the link calls these. From Grant() to Revoke(), it must not receive from the link, nor change the
-  // cluster's log. Grant() starts the thread the first time, and returns false if it cannot, or the journal has failed.
-  bool Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant, double valid_millis,
-             uint64_t headroom_bytes);
+  // cluster's log. Grant() starts the thread the first time. Returns RESOURCE_EXHAUSTED if it cannot, and CLOSED if
+  // the journal has failed.
+  Status Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant, double valid_millis,
+               uint64_t headroom_bytes);
   FastPath::Progress Renew(double valid_millis, uint64_t headroom_bytes);
   // Once this returns, nothing more is appended or answered.
   Revoked Revoke();

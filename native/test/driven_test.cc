@@ -75,3 +75,26 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
   }
   CHECK_EQUAL(durable.durable.load(), ticket.value());
 }
+
+TEST("recent blocks stay in memory only while somebody reads") {
+  const Scratch scratch;
+  FormatScratch(scratch);
+  Durable durable;
+  OpenOptions options = Options(scratch, WriteMode::kDataSync, DrivenBy::kThread);
+  options.window_bytes = 64 << 10;
+  Result<std::unique_ptr<Journal>> opened = Journal::Open(PosixFileSystem(), options, durable);
+  CHECK_OK(opened.status());
+  Journal& journal = *opened.value();
+  uint64_t tail = 0;
+  const auto append = [&] { DriveUntil(journal, durable, journal.Append(MakeBatch(1, 1, ++tail, 1, 10'000)).value()); };
+  const auto is_last_in_memory = [&] {
+    const ReadPlan plan = journal.PlanRead(1, tail, 1).value();
+    return journal.ReadRecent(plan, std::vector<uint8_t>(plan.bytes).data());
+  };
+  for (int count = 0; count < 10; ++count) append();
+  CHECK(!is_last_in_memory());
+  for (int count = 0; count < 10; ++count) {
+    append();
+    CHECK(is_last_in_memory());
+  }
+}

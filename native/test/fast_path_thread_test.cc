@@ -2,6 +2,7 @@
 // Meant for ThreadSanitizer too.
 #include "link/fast_path_thread.h"
 
+#include <sys/resource.h>
 #include <sys/socket.h>
 
 #include "test/support/appends.h"
@@ -103,7 +104,7 @@ TEST("R4 R14: nothing is stored or answered after a revocation, and nothing is l
       for (int round = 0; round < 20; ++round) {
         const uint64_t before = acknowledged;
         scribe.is_handed_back = false;
-        CHECK(scribe.fast_path.Grant(*scribe.journal, link, grant, kForEver, 0));
+        CHECK_OK(scribe.fast_path.Grant(*scribe.journal, link, grant, kForEver, 0));
         CHECK_OK(scribe.journal->Append(MakeBatch(1, 1, ++objects, 1, 500)).status());
         Absorb(scribe.fast_path.Renew(kForEver, 0), &grant);
         if (round % 2 == 0) DriveUntil(*scribe.journal, [&] { return acknowledged > before; });
@@ -121,4 +122,23 @@ TEST("R4 R14: nothing is stored or answered after a revocation, and nothing is l
       CHECK(acknowledged <= grant.acknowledged);
     }
   }
+}
+
+TEST("a thread that cannot start says why, and starts with a later grant") {
+  Scribe scribe(WriteMode::kDataSync);
+  scribe.Await(scribe.journal->Append(MakeBatch(0, 1, scribe.Tail() + 1, 1, 0)));
+  const auto link = std::make_shared<Connection>(socket(AF_UNIX, SOCK_STREAM, 0),
+                                                 Connection::Options{false, kMaxBytes, kMaxBytes}, nullptr);
+  const auto grant = [&] {
+    return scribe.fast_path.Grant(*scribe.journal, link, QuietGrant(1, scribe.Tail()), kForEver, 0);
+  };
+  rlimit before;
+  CHECK(getrlimit(RLIMIT_NOFILE, &before) == 0);
+  const rlimit none{0, before.rlim_max};
+  CHECK(setrlimit(RLIMIT_NOFILE, &none) == 0);
+  const Status refused = grant();
+  CHECK(setrlimit(RLIMIT_NOFILE, &before) == 0);
+  CHECK(refused.is_short());
+  CHECK_OK(grant());
+  scribe.fast_path.Revoke();
 }

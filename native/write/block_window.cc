@@ -6,7 +6,7 @@ namespace scriptorium {
 
 BlockStream::Block BlockWindow::Keep(BlockStream::Block block) {
   const uint32_t bytes = block->block_bytes();
-  if (bytes > max_bytes_) return block;
+  if (unread_bytes_.fetch_add(bytes, std::memory_order_relaxed) + bytes > max_bytes_) return block;
   Kept kept{block->position(), bytes, nullptr, nullptr};
   if (bytes < block->capacity() / 2) {
     kept.copy = std::make_unique_for_overwrite<uint8_t[]>(bytes);
@@ -27,6 +27,7 @@ BlockStream::Block BlockWindow::Keep(BlockStream::Block block) {
 }
 
 bool BlockWindow::Copy(Position from, size_t bytes, uint8_t* to) const {
+  unread_bytes_.store(0, std::memory_order_relaxed);
   const std::lock_guard lock(mutex_);
   const auto after = std::upper_bound(kept_.begin(), kept_.end(), from,
                                       [](const Position& wanted, const Kept& kept) { return wanted < kept.begin; });

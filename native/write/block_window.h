@@ -1,7 +1,11 @@
 // Keeps the newest durable blocks in memory, so that followers near the end of the log need no disk reads. Thread-safe.
+//
+// To keep a block costs more than to append it, because the window is larger than a processor's cache. So once the log
+// has grown by a whole window without a read, no block is kept until the next read.
 #ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
 #define SCRIPTORIUM_BLOCK_WINDOW_H_
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <mutex>
@@ -31,6 +35,7 @@ class BlockWindow {
   };
 
   const size_t max_bytes_;
+  mutable std::atomic<size_t> unread_bytes_{0};  // Size of the blocks since the last read.
   mutable std::mutex mutex_;
   std::deque<Kept> kept_;  // The recent blocks in memory, sorted by position.
   size_t memory_ = 0;

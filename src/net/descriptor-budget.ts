@@ -9,7 +9,7 @@ const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 
 /** By default, half of all file descriptors are reserved for files and outgoing links, but at most this many. */
 const MAX_RESERVE = 1024;
-const MIN_CONNECTIONS = 4;
+export const MIN_CONNECTIONS = 4;
 
 let reserve: number | null = null;
 

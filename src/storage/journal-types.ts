@@ -52,7 +52,8 @@ export interface WriteOptions {
    */
   readonly lingerBytes?: number;
   /**
-   * Bytes of recent blocks that stay in memory for fast reads: up to 1 GiB.
+   * Bytes of recent blocks that stay in memory for fast reads: up to 1 GiB. If so many are written without a read, no
+   * further block is kept until the next one.
    * @defaultValue 8 MiB
    */
   readonly windowBytes?: number;

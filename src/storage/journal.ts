@@ -114,7 +114,8 @@ export class Journal {
   /**
    * Lets a native thread store and answer the appends that come over `link`, for `validMillis`, and as long as they leave
    * `headroomBytes` free. Returns false if the link cannot be lent now. Until the grant is revoked, the cluster's log must not
-   * be changed, and `onDurable` may leave out the thread's records. `onHandedBack` asks for the revocation.
+   * be changed, and `onDurable` may leave out the thread's records. `onHandedBack` asks for the revocation. Throws
+   * RESOURCE_EXHAUSTED if the thread cannot start.
    */
   grantFastPath(
     { links, id }: NativeLink,

@@ -1,17 +1,15 @@
 /** Bugs in the fast path are caught by the test that compares a scribe with it to one without. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { compile, objectsOf, type RulePatch, ruleWith } from './mutate.ts';
 
-const RULE = readFileSync(join(ROOT, 'native/link/fast_path.cc'), 'utf8');
 const COMPARISON = join(ROOT, 'dist/test/node/scribe/fast-path.test.js');
-const OBJECTS = ['addon/addon_values.o', 'units/formats.o', 'units/journal.o'].map((name) =>
-  join(ROOT, 'build/Release/obj.target/scriptorium/native', name),
-);
+const OBJECTS = objectsOf('addon/addon_values', 'units/formats', 'units/journal');
 const ENTRY = `#include "${ROOT}/test/sim/engine/fast_path_rule.h"
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["FastPathRule"] = scriptorium::sim::FastPathRule::Define(env);
@@ -26,16 +24,6 @@ const MUTANTS = [
 ] as const;
 
 const folder = temporaryDirectory();
-
-async function compile(...given: readonly string[]): Promise<void> {
-  const { nodedir } = JSON.parse(
-    readFileSync(join(ROOT, 'build/config.gypi'), 'utf8').replace(/^#.*$/gm, ''),
-  ).variables;
-  const headers = [join(ROOT, 'native'), join(nodedir, 'include/node'), join(ROOT, 'node_modules/node-addon-api')];
-  const flags = ['-std=c++20', '-fPIC', '-DNAPI_DISABLE_CPP_EXCEPTIONS', ...headers.map((path) => `-I${path}`)];
-  const { code, stderr } = await runCommand(process.env.CXX ?? 'c++', ...flags, ...given);
-  assert.equal(code, 0, stderr);
-}
 
 /** Runs the comparison after `preload`. Returns true if it ran, and failed. */
 async function failsAfter(preload: string): Promise<boolean> {
@@ -52,9 +40,9 @@ async function failsAfter(preload: string): Promise<boolean> {
   return hasFailed;
 }
 
-async function failsWith(rule: string): Promise<boolean> {
+async function failsWith(patch: RulePatch): Promise<boolean> {
   const [source, addon] = [join(folder, 'rule.cc'), join(folder, 'rule.node')];
-  writeFileSync(source, rule);
+  writeFileSync(source, ruleWith(patch));
   await compile('-shared', source, join(folder, 'entry.o'), ...OBJECTS, '-o', addon);
   return await failsAfter(`process.env.FAST_PATH_RULE = ${JSON.stringify(addon)}`);
 }
@@ -64,13 +52,13 @@ before(async () => {
   await compile('-c', join(folder, 'entry.cc'), '-o', join(folder, 'entry.o'));
 });
 
-test('the rule as it is passes', async () => assert.equal(await failsWith(RULE), false));
+test('the rule as it is passes', async () => {
+  const [, find] = MUTANTS[0];
+  assert.equal(await failsWith({ find, replace: find }), false);
+});
 
 for (const [name, find, replace] of MUTANTS)
-  test(`caught: ${name}`, async () => {
-    assert.equal(RULE.split(find).length, 2);
-    assert.ok(await failsWith(RULE.replace(find, replace)));
-  });
+  test(`caught: ${name}`, async () => assert.ok(await failsWith({ find, replace })));
 
 test('caught: an append after a newer vote, because the grant outlives a step', async () => {
   const hook = `export async function load(url, context, next) {

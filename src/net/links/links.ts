@@ -14,7 +14,7 @@ import { encodeMessage } from '../../wire/message.ts';
 import { entriesIn, PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
 import { addressOf, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
-import { descriptorBudget } from '../descriptor-budget.ts';
+import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../security.ts';
 import { ClientLimits } from './client-limits.ts';
@@ -26,6 +26,7 @@ import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from 
 import { RateLimitedLog } from './rate-limited-log.ts';
 import type { TcpStatus } from './tcp-statistics.ts';
 import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_POLICY, CLOSE_TRY_LATER } from './transport/close-codes.ts';
+import { SocketLink } from './transport/socket-link.ts';
 import type { Link, LinkHandlers, Listener, Transport } from './transport/transport.ts';
 
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
@@ -125,14 +126,10 @@ export class Links {
   #identity: LinksOptions['identity'];
   readonly #peers = new Map<PeerKey, PeerLink>();
   readonly #wanted = new Map<string, Dialer>();
-  readonly #maxConnections = descriptorBudget('links', MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE));
-  readonly #maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
+  readonly #maxConnections: number;
   readonly #accepted = new Set<Link>();
-  readonly #limiter = new ConnectionLimiter<Link>({
-    capacity: this.#maxLinks,
-    evict: (link) => link.abort(),
-  });
-  readonly #clients = new ClientLimits(this.#maxLinks);
+  readonly #limiter: ConnectionLimiter<Link>;
+  readonly #clients: ClientLimits;
   #listener: Listener | undefined;
   #cancelSweep: () => void;
   #closed = false;
@@ -149,6 +146,12 @@ export class Links {
   constructor(options: LinksOptions) {
     this.#options = options;
     this.#identity = options.identity;
+    const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
+    const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
+    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptorBudget('links', wanted) / descriptorsEach));
+    const maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
+    this.#limiter = new ConnectionLimiter({ capacity: maxLinks, evict: (link) => link.abort() });
+    this.#clients = new ClientLimits(maxLinks);
     this.#rateLimitedLog = new RateLimitedLog(options.clock);
     this.#olderWorkers = new OlderWorkers(options.clock);
     this.#cancelSweep = this.#sweepLater();
@@ -204,10 +207,9 @@ export class Links {
 
   /** Sends these messages in order, or loses them as `send` does. An append for several peers in a row is handed over once. */
   sendAll(sends: readonly Send[]): void {
-    const { transport } = this.#options;
     for (let at = 0; at < sends.length; ) {
       const { to, message } = sends[at]!;
-      if (message.kind !== 'append' || transport.sendToAll === undefined) {
+      if (message.kind !== 'append') {
         this.send(to, message);
         at++;
         continue;
@@ -217,7 +219,7 @@ export class Links {
         const peer = this.#peers.get(sends[at]!.to);
         if (peer !== undefined && this.#understands(peer, message)) links.push(peer.link);
       }
-      if (links.length > 0) transport.sendToAll(links, this.#frameOf(message));
+      if (links.length > 0) SocketLink.sendToAll(links, this.#frameOf(message));
     }
   }
 
@@ -253,9 +255,9 @@ export class Links {
     return this.#peers.get(key)?.link.native ?? null;
   }
 
-  /** True if the operating system has taken all that was sent on the links that are up. */
+  /** True if no link that is up still reads the memory of a frame. A native one copies what the kernel does not take at once. */
   get isAllSent(): boolean {
-    for (const { link } of this.#peers.values()) if (link.outboxBytes > 0) return false;
+    for (const { link } of this.#peers.values()) if (link.native == null && link.outboxBytes > 0) return false;
     return true;
   }
 
@@ -274,11 +276,12 @@ export class Links {
     );
   }
 
-  status(): LinksStatus {
+  /** `whyNoFastPath`: what keeps a scribe from using its native links. */
+  status(whyNoFastPath: string | null = null): LinksStatus {
     return {
       transport: this.#options.transport.name,
       uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
-      nativeUnavailableReason: this.#whyNotNative,
+      nativeUnavailableReason: whyNoFastPath ?? this.#whyNotNative,
       peers: [...this.#peers.values()].map(({ key, link, line }) => ({
         key,
         remote: link.remote,
@@ -311,8 +314,8 @@ export class Links {
 
   get #whyNotNative(): string | null {
     const count = this.#plainReplicationLinks;
-    const ofOthers =
-      count === 0 ? null : `the other side of ${count === 1 ? 'one link' : `${count} links`} does not offer it`;
+    const which = count === 1 ? 'one link' : `${count} links`;
+    const ofOthers = count === 0 ? null : `on ${which}, the other side does not offer it, or descriptors were short`;
     return this.#options.transport.nativeUnavailableReason ?? ofOthers;
   }
 

@@ -1,5 +1,5 @@
 /** Tells how many packets a TCP connection has lost lately. Without this, the losses of last month would hide those of today. */
-import type { TcpCounts } from '../../base/tcp-counts.ts';
+import type { TcpCounts } from '../../base/socket-handle.ts';
 
 export interface TcpStatus {
   /** How long the kernel waits for an answer of the other machine, or of a proxy in between. */

@@ -124,7 +124,7 @@ interface Material {
   readonly context: SecureContext;
 }
 
-type SecureSocket = Parameters<Credentials['identify']>[0];
+type Identified = Parameters<Credentials['identify']>[0];
 
 /** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
 interface Guarded {
@@ -144,7 +144,7 @@ export class Credentials {
   readonly #log: Logger;
   #material: Material;
   readonly #stop: () => void;
-  readonly #guarded = new Map<SecureSocket, Guarded>();
+  readonly #guarded = new Map<Identified, Guarded>();
   readonly #listeners = new Set<() => void>();
   #expiryTimer: { readonly atMillis: number; cancel(): void } | null = null;
 
@@ -348,7 +348,7 @@ export class Credentials {
     for (const listener of this.#listeners) listener();
   }
 
-  #end(socket: SecureSocket, why: string): void {
+  #end(socket: Identified, why: string): void {
     if (socket.destroyed) return;
     this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
     socket.destroy();

@@ -16,6 +16,11 @@ export type SecureSocket = Duplex &
 
 /** A dialler offers this by ALPN. No server selects it: it only tells a port who is to serve the handshake. */
 const PROTOCOL_NAME = 'scriptorium-native';
+/** The whole extension (RFC 7301 §3.1), since the name alone may also be part of a host's name. */
+const OFFER = Buffer.concat([
+  Uint8Array.of(0, 16, 0, PROTOCOL_NAME.length + 3, 0, PROTOCOL_NAME.length + 1, PROTOCOL_NAME.length),
+  Buffer.from(PROTOCOL_NAME),
+]);
 const RECORD_HEADER_BYTES = 5;
 /** Several times what a native dialler sends. */
 const MAX_HELLO_BYTES = 8192;
@@ -23,7 +28,7 @@ const NOTHING = Buffer.alloc(0);
 
 /** Whether the first bytes of a TLS handshake come from a native dialler; undefined if more are needed to tell. */
 export function isNativeHello(first: Buffer): boolean | undefined {
-  if (first.includes(PROTOCOL_NAME)) return true;
+  if (first.includes(OFFER)) return true;
   if (first.length < RECORD_HEADER_BYTES) return undefined;
   return first.length < Math.min(RECORD_HEADER_BYTES + first.readUInt16BE(3), MAX_HELLO_BYTES) ? undefined : false;
 }
@@ -163,3 +168,6 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     else this.destroy(failure('ECONNRESET', 'the connection was closed before TLS was established'));
   }
 }
+
+export const tcpSocketOf = (stream: Socket | NativeTlsSocket): Socket =>
+  stream instanceof NativeTlsSocket ? stream.below : stream;

@@ -71,6 +71,7 @@ export class ScribeDriver {
   /** How long the present grant lasts without a renewal; null if there is none. */
   #grantedMillis: number | null = null;
   #cancelRenewal: (() => void) | null = null;
+  #whyNoFastPath: string | null = null;
 
   constructor(options: ScribeDriverOptions) {
     const { store, start, timing, clock } = options;
@@ -92,6 +93,11 @@ export class ScribeDriver {
     return this.#grantedMillis !== null;
   }
 
+  /** Why the last grant has failed; null if it has not. The core takes every frame meanwhile. */
+  get whyNoFastPath(): string | null {
+    return this.#whyNoFastPath;
+  }
+
   get stopped(): boolean {
     return this.#stopped;
   }
@@ -109,7 +115,14 @@ export class ScribeDriver {
     const link = leader !== null && this.#space.isClear ? fastPath?.linkTo(leader.key) : null;
     if (leader === null || link == null) return;
     const millis = leader.leaderTimeoutMillis;
-    if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#tickets), millis, this.#revoke)) return;
+    try {
+      if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#tickets), millis, this.#revoke)) return;
+    } catch (error) {
+      if (!isScriptoriumError(error) || !SHORTAGES.includes(error.code)) throw error;
+      this.#whyNoFastPath = `the thread of the fast path cannot start: ${error.message}`;
+      return;
+    }
+    this.#whyNoFastPath = null;
     this.#grantedMillis = millis;
     this.#renewLater(millis);
   }

@@ -498,7 +498,7 @@ export class ScribeNode {
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       objects: this.#objectRepair.status(),
       packs: this.#packRepair.status(),
-      links: this.#links.status(),
+      links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),
       host: hostStatus(this.#opened.security),

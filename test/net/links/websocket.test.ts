@@ -1,10 +1,11 @@
 /** The WebSocket protocol as this project speaks it. */
 import assert from 'node:assert/strict';
-import { EventEmitter } from 'node:events';
-import type { Socket } from 'node:net';
+import { EventEmitter, once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { Writable } from 'node:stream';
-import { describe, it, test } from 'node:test';
+import { after, describe, it, test } from 'node:test';
 import * as ws from 'ws';
+import { NativeFramings } from '../../../src/net/links/transport/native-framing.ts';
 import {
   acceptanceOf,
   failureIn,
@@ -13,7 +14,7 @@ import {
   readHead,
   upgradeRequest,
 } from '../../../src/net/links/transport/upgrade.ts';
-import { BINARY, FrameReader, wholeFrame } from '../../../src/net/links/transport/ws-frames.ts';
+import { BINARY, type FrameHandlers, FrameReader, wholeFrame } from '../../../src/net/links/transport/ws-frames.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 
 // The opening handshake. test/net/links/conformance.test.ts runs it against uWebSockets.js.
@@ -110,7 +111,36 @@ function readByOracle(bytes: Buffer, isMasked: boolean): Event[] {
   return events;
 }
 
-/** Reads in pieces of any size, from memory that is overwritten after each. Keeps what `keptFrame` would not copy. */
+/** Keeps what `keptFrame` would not copy. */
+const recordingIn = (events: Event[], end: (event: Event) => void): FrameHandlers => ({
+  message: (data) => events.push(['message', data.length === data.buffer.byteLength ? data : Buffer.from(data)]),
+  ping: (data) => events.push(['ping', Buffer.from(data)]),
+  pong: () => events.push(['pong']),
+  closing: (code, reason) => end(['closing', `${code} ${reason}`]),
+  violated: (code) => end(['violated', code]),
+});
+
+const framings = new NativeFramings();
+const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+await once(server, 'listening');
+after(() => server.close());
+
+/** native/fuzz/link_fuzz.cc shows that this reader does not depend on where its input is cut. */
+async function readNatively(_random: Random, rest: Buffer, isMasked: boolean): Promise<Event[]> {
+  const peer = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  const limits = { maxFrameBytes: MAX_BYTES, maxOutboxBytes: 0 };
+  const framing = framings.takeOver(socket, { ...limits, isDialled: !isMasked, answer: '', rest })!;
+  const events: Event[] = [];
+  peer.end();
+  await new Promise<void>((ended) =>
+    framing.start({ ...recordingIn(events, (it) => events.push(it)), read() {}, ended }),
+  );
+  for (const end of [peer, socket]) end.destroy();
+  return events;
+}
+
+/** Reads in pieces of any size, from memory that is overwritten after each. */
 function readInPieces(random: Random, bytes: Buffer, isMasked: boolean, maxBytes = MAX_BYTES): Event[] {
   const events: Event[] = [];
   let isOver = false;
@@ -118,17 +148,7 @@ function readInPieces(random: Random, bytes: Buffer, isMasked: boolean, maxBytes
     events.push(event);
     isOver = true;
   };
-  const reader = new FrameReader(
-    {
-      message: (data) => events.push(['message', data.length === data.buffer.byteLength ? data : Buffer.from(data)]),
-      ping: (data) => events.push(['ping', Buffer.from(data)]),
-      pong: () => events.push(['pong']),
-      closing: (code, reason) => end(['closing', `${code} ${reason}`]),
-      violated: (code) => end(['violated', code]),
-    },
-    isMasked,
-    maxBytes,
-  );
+  const reader = new FrameReader(recordingIn(events, end), isMasked, maxBytes);
   for (let at = 0, readsAfterEnd = 0; at < bytes.length && readsAfterEnd < 2; readsAfterEnd += Number(isOver)) {
     const length = bytes.copy(PIECE, 0, at, at + random.integer(1, random.pick([2, 16, 300, PIECE.length])));
     reader.read(PIECE, length);
@@ -140,26 +160,27 @@ function readInPieces(random: Random, bytes: Buffer, isMasked: boolean, maxBytes
 const PIECE = Buffer.alloc(20_000);
 
 describe('WebSocket frames', () => {
-  it('N16: are read as `ws` reads them, however they are cut, and also when they are damaged', () => {
-    const endings = new Set<string>();
-    for (let seed = 0; seed < SEEDS; seed++) {
-      const random = new Random(seed);
-      const isMasked = random.chance(0.5);
-      const bytes = conversation(random, isMasked);
-      const ours = readInPieces(random, bytes, isMasked);
-      const expected = readByOracle(bytes, isMasked);
-      const [kind, detail] = ours.at(-1) ?? [];
-      endings.add(kind === 'violated' ? String(detail) : String(kind));
-      // `ws` accepts text, and reads on. What came before must still be the same.
-      if (detail === 1003) {
-        ours.pop();
-        assert.notEqual(expected[ours.length]?.[0], 'message', `seed ${seed}`);
-        expected.length = ours.length;
+  for (const [who, read] of Object.entries({ JavaScript: readInPieces, 'the addon': readNatively }))
+    it(`N16: are read by ${who} as \`ws\` reads them, also when they are damaged`, async () => {
+      const endings = new Set<string>();
+      for (let seed = 0; seed < SEEDS; seed++) {
+        const random = new Random(seed);
+        const isMasked = random.chance(0.5);
+        const bytes = conversation(random, isMasked);
+        const ours = await read(random, bytes, isMasked);
+        const expected = readByOracle(bytes, isMasked);
+        const [kind, detail] = ours.at(-1) ?? [];
+        endings.add(kind === 'violated' ? String(detail) : String(kind));
+        // `ws` accepts text, and reads on. What came before must still be the same.
+        if (detail === 1003) {
+          ours.pop();
+          assert.notEqual(expected[ours.length]?.[0], 'message', `seed ${seed}`);
+          expected.length = ours.length;
+        }
+        assert.deepEqual(ours, expected, `seed ${seed}`);
       }
-      assert.deepEqual(ours, expected, `seed ${seed}`);
-    }
-    for (const ending of ['1002', '1009', 'closing']) assert.ok(endings.has(ending), `no seed ends with ${ending}`);
-  });
+      for (const ending of ['1002', '1009', 'closing']) assert.ok(endings.has(ending), `no seed ends with ${ending}`);
+    });
 
   it('are written so that `ws` reads them', () => {
     for (const isMasked of [false, true])

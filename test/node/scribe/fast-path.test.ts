@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c, type NativeLink } from '../../../src/base/addon/addon.ts';
-import { isScriptoriumError } from '../../../src/base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
 import type { FastPathGrant, Persist, ScribeEvent } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, lastIndex } from '../../../src/core/types.ts';
@@ -230,4 +230,29 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
   assert.equal(plain.taken, 0);
   assert.ok(fast.taken > ROUNDS / 10, `the fast path took only ${fast.taken} appends`);
   assert.ok(term > 10, `only ${term} terms`);
+});
+
+test('a scribe whose fast path cannot start goes on without it, and says why until it can', async (context) => {
+  const scribe = await Scribe.open(new ManualClock(), true);
+  const { journal, driver } = scribe;
+  context.after(() => journal.close());
+  const { key, peer } = WORKERS[0]!;
+  const append = (): void => {
+    const prev = driver.core.tail;
+    const batches = [encodeNoopBatch({ term: 2, firstIndex: prev.index + 1, timestampMillis: 0 })];
+    const leader = { term: 2, incarnation: peer.identity.incarnation, leaseMillis: 0, leaderTimeoutMillis: 300 };
+    const rest = { commit: prev.index, round: 0, echo: false };
+    scribe.receive(key, encodeMessage({ kind: 'append', ...leader, ...rest, prev, batches }));
+    scribe.durable(scribe.store.ticket, 1);
+  };
+  const refused = context.mock.method(journal, 'grantFastPath', () => {
+    throw new ScriptoriumError('RESOURCE_EXHAUSTED', 'no further thread');
+  });
+  driver.step({ kind: 'linkUp', from: key, peer });
+  for (let count = 0; count < 3; count++) append();
+  assert.equal(driver.core.durableTail.index, 4);
+  assert.match(driver.whyNoFastPath!, /cannot start: no further thread/);
+  refused.mock.restore();
+  append();
+  assert.deepEqual([driver.isGranted, driver.whyNoFastPath], [true, null]);
 });

@@ -17,6 +17,8 @@ export interface Count {
   readonly total: number;
   /** Where it comes from, the largest first. */
   readonly parts: readonly string[];
+  /** Of the system calls of one scribe, waits included: all, and those of its event loop. */
+  readonly scribe?: { readonly total: number; readonly eventLoop: number };
 }
 
 const CALLERS = 1000;
@@ -130,8 +132,14 @@ function namesOfCalls(): Map<string, string> {
 
 /**
  * Timers, the compiler, the collector and contended locks add calls to some writes, and on a busy machine to most. So this
- * counts the write that a tenth of them undercut. Writes during which a scribe did not answer would look too cheap.
+ * returns the count that a tenth of the writes undercut.
  */
+function undercut(writes: readonly (readonly string[])[], isCounted: (call: string) => boolean): number {
+  const counts = writes.map((calls) => calls.filter(isCounted).length).sort((left, right) => left - right);
+  return counts[Math.floor(counts.length / 10)]!;
+}
+
+/** Leaves out the writes during which a scribe did not answer: they would look too cheap. */
 async function systemCalls(): Promise<Count> {
   // Until a journal's window of recent blocks is full, each block takes new memory.
   await repeat(propose, 3 * SINGLE_WRITES, 1);
@@ -147,14 +155,14 @@ async function systemCalls(): Promise<Count> {
   const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
   if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);
   whole.sort((left, right) => left.length - right.length);
-  const working = whole.map((calls) => calls.filter((call) => !/poll|futex/.test(call)).length);
   const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
   const cheapest = whole.slice(0, whole.length / 5);
   const tally = new Tally();
   for (const call of cheapest.flat()) tally.add(call, 1 / cheapest.length);
-  const total = working.sort((left, right) => left - right)[Math.floor(working.length / 10)]!;
+  const ofScribe = (who: RegExp): number => undercut(whole, (call) => who.test(call)) / (cluster.pids.length - 1);
   return {
-    total,
+    total: undercut(whole, (call) => !/poll|futex/.test(call)),
+    scribe: { total: ofScribe(/^scribes/), eventLoop: ofScribe(/^scribes \w/) },
     parts: [...tally.from(0.1), `${lengthAt(0.1)} with waits, and ${lengthAt(0.5)} in the median write`],
   };
 }

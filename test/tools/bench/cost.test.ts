@@ -22,9 +22,11 @@ const MAX_ALLOCATED_BYTES = 500;
 
 /**
  * Of all threads of the leader and three scribes, for a write that follows another. Calls that only wait or wake are left
- * out, since their number moves with the machine's load: 14 more on a quiet one (decision 0058). Measured: 17.
+ * out, since their number moves with the machine's load: 11 more on a quiet one. Measured: 17.
  */
 const MAX_SYSTEM_CALLS = 18;
+/** Of one scribe, waits included: it waits, receives, writes and answers, and waits again if its disk is slow. */
+const MAX_SCRIBE_CALLS = 5;
 
 const SEAL_BYTES = 24;
 
@@ -62,11 +64,14 @@ describe('the cost of a write', { timeout: 600_000 }, () => {
     );
   });
 
-  it(`takes at most ${MAX_SYSTEM_CALLS} system calls, besides waits, when it comes alone`, {
+  it(`takes at most ${MAX_SYSTEM_CALLS} system calls, besides waits, and no JavaScript of a scribe`, {
     skip: cannotTrace(),
   }, async () => {
-    const { total, parts } = await count('system-calls');
+    const { total, parts, scribe } = await count('system-calls');
     assert.ok(total <= MAX_SYSTEM_CALLS, `${total} calls: ${parts.join(', ')}`);
+    assert.ok(scribe!.total <= MAX_SCRIBE_CALLS, `${scribe!.total} calls of a scribe: ${parts.join(', ')}`);
+    // An event loop that has run makes a system call to wait again.
+    assert.equal(scribe!.eventLoop, 0, parts.join(', '));
   });
 
   it('takes one block of the disk when it comes alone', async (context) => {

@@ -10,6 +10,7 @@ import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { runStress } from '../../../src/tools/stress/run.ts';
 import { budget } from '../../harness/tier.ts';
+import { ruleWith } from '../../native/mutate.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** Chance decides whether a bug shows. */
@@ -24,12 +25,13 @@ test('each patch matches the code, and one is tried', () => {
   assert.ok(TRIED.length > 0);
   for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
+  for (const { rule } of SERVER_MUTANTS) if (rule !== undefined) ruleWith(rule);
 });
 
 for (const mutant of TRIED)
   test(`found: ${mutant.name}`, { skip: whyNot(mutant) }, async (context) => {
     const scratch = scratchDirectory();
-    const built = buildMutant(mutant);
+    const built = await buildMutant(mutant);
     try {
       const directory = join(scratch.path, 'results');
       mkdirSync(directory);

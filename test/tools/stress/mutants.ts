@@ -2,12 +2,14 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
+import { addonWith, type RulePatch } from '../../native/mutate.ts';
 import { EVERY_MUTANT } from '../../sim/mutants/every-mutant.ts';
 import { applyPatches, type Patch } from '../../sim/mutants/patched-core.ts';
 
 export interface ServerMutant {
   readonly name: string;
   readonly patches: readonly Patch[];
+  readonly rule?: RulePatch;
   /** Faults under which it shows. */
   readonly faults: readonly FaultName[];
 }
@@ -51,6 +53,15 @@ const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): 
 export const SERVER_MUTANTS: readonly ServerMutant[] = [
   known('the leader counts itself', 'partition'),
   withoutFastPath(known('acknowledge before fsync', 'power-loss')),
+  {
+    name: 'the fast path reports a write as durable when it has handed it to the journal',
+    patches: [],
+    rule: {
+      find: 'appended_bytes_ += batches.size();',
+      replace: 'appended_bytes_ += batches.size(), Durable(ticket, 0);',
+    },
+    faults: ['power-loss'],
+  },
   known('a proposal that may still be committed is called not executed', 'kill', 'partition'),
   known('a read is answered before the state machine has applied what the read must see', 'kill'),
   known('reads are served without asking the scribes', 'partition', 'one-way'),
@@ -137,10 +148,17 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
  * Makes the copy and returns its `scriptorium` script. It lies beside dist/src, where everything that it imports from outside
  * is found by the same paths.
  */
-export function buildMutant({ patches }: ServerMutant): { readonly program: string; remove(): void } {
+export async function buildMutant({
+  patches,
+  rule,
+}: ServerMutant): Promise<{ readonly program: string; remove(): void }> {
   const built = join(import.meta.dirname, '..', '..', '..');
   const folder = join(built, `mutant-${process.pid}`);
   cpSync(join(built, 'src'), folder, { recursive: true });
   applyPatches(folder, patches);
+  if (rule !== undefined) {
+    const replace = JSON.stringify(await addonWith(rule, folder));
+    applyPatches(folder, [{ file: 'base/addon/binary.js', find: 'existsSync(built) ? built : own', replace }]);
+  }
   return { program: join(folder, 'cli', 'main.js'), remove: () => rmSync(folder, { recursive: true }) };
 }

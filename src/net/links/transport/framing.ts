@@ -2,8 +2,10 @@
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
 import { RUNTIME } from '../../../base/runtime.ts';
+import { handleOf } from '../../../base/socket-handle.ts';
 import { MARK_BYTES } from './receipts.ts';
 import type { ListenOptions } from './transport.ts';
+import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
 import {
   BINARY,
   CONTINUATION,
@@ -45,8 +47,6 @@ export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'm
   readonly rest: Buffer;
 }
 
-/** Up to this size, to copy a frame behind its header is cheaper than to write two buffers. */
-const MAX_COPIED_BYTES = 2048;
 /** Goes between two fragments. Its one byte tells it from a receipt, and from the answer to one. */
 const MARK = wholeFrame(PONG, new Uint8Array(1), true);
 
@@ -54,10 +54,6 @@ const READ_BYTES = 256 * 1024;
 
 /** Serves all sockets of this thread, because each read is handled before the next begins. */
 let shared: Buffer | undefined;
-
-interface Internals {
-  readonly _handle?: { useUserBuffer?(buffer: Buffer): void } | null;
-}
 
 /**
  * Reads sockets into one buffer. A `data` event would allocate for each read, and with TLS for each 16 KiB. Calls
@@ -73,7 +69,7 @@ function readReusing(socket: Socket, read: (bytes: Buffer, length: number) => vo
   if (RUNTIME !== 'Node.js') return; // others have fields of the same names, which do something else
   const fields = Object.getOwnPropertySymbols(socket);
   const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) => fields.find((it) => it.description === name));
-  const { _handle: handle } = socket as Internals;
+  const handle = handleOf(socket);
   if (buffer === undefined || callback === undefined || handle?.useUserBuffer === undefined) return;
   // With a byte to spare, no view covers all of this memory. That tells it from memory which a receiver may keep.
   shared ??= Buffer.allocUnsafeSlow(READ_BYTES + 1).subarray(0, READ_BYTES);
@@ -87,6 +83,10 @@ export class StreamFraming implements Framing {
   received = 0;
   readonly #socket: Socket;
   readonly #options: FramingOptions;
+  readonly #gatherer = new WriteGatherer((messages) => {
+    const frames = messages.map((message) => wholeFrame(BINARY, message, this.#options.isDialled));
+    if (this.#socket.writable) this.#socket.write(Buffer.concat(frames));
+  });
 
   constructor(socket: Socket, options: FramingOptions) {
     this.#socket = socket;
@@ -95,7 +95,7 @@ export class StreamFraming implements Framing {
   }
 
   get outboxBytes(): number {
-    return this.#socket.writableLength;
+    return this.#socket.writableLength + this.#gatherer.bytes;
   }
 
   start(handlers: FramingHandlers): void {
@@ -113,17 +113,20 @@ export class StreamFraming implements Framing {
 
   send(message: Uint8Array): boolean {
     const { isDialled, maxOutboxBytes } = this.#options;
-    if (this.#socket.writableLength + message.length > maxOutboxBytes) return false;
+    if (this.outboxBytes + message.length > maxOutboxBytes) return false;
+    if (this.#gatherer.gather(message)) return true;
     if (message.length <= MAX_COPIED_BYTES) this.#socket.write(wholeFrame(BINARY, message, isDialled));
     else this.#sendInPlace(message);
     return true;
   }
 
   sendControl(opcode: number, payload: Uint8Array): void {
+    this.#gatherer.flush();
     this.#socket.write(wholeFrame(opcode, payload, this.#options.isDialled));
   }
 
   end(): void {
+    this.#gatherer.flush();
     this.#socket.end();
   }
 

@@ -4,8 +4,9 @@
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
+import { descriptorOf, handleOf } from '../../../base/socket-handle.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
-import { NativeTlsSocket } from '../../tls/native-socket.ts';
+import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
 import type { Framing, FramingHandlers, FramingOptions } from './framing.ts';
 import { BINARY } from './ws-frames.ts';
 
@@ -14,11 +15,6 @@ const EVENTS_BYTES = 512 * 1024;
 /** u32 link, u32 length, u16 kind, u16 close code, u32 microseconds for which it was held. */
 const EVENT_HEADER_BYTES = 16;
 const [MESSAGE, PING, PONG, CLOSE, VIOLATION, PARTIAL, ENDED] = [1, 2, 3, 4, 5, 6, 7];
-
-/** Node does not document these. */
-interface Internals {
-  readonly _handle?: { readonly fd?: unknown; readStop?(): void; readStart?(): number } | null;
-}
 
 /** The native links of one server. */
 export class NativeFramings {
@@ -32,16 +28,24 @@ export class NativeFramings {
 
   /** Returns null if the addon cannot have the connection. One without TLS can then still be used. */
   takeOver(stream: Socket | NativeTlsSocket, options: FramingOptions): Framing | null {
-    const socket = stream instanceof NativeTlsSocket ? stream.below : stream;
-    const { _handle: handle } = socket as Internals;
-    if (typeof handle?.fd !== 'number' || handle.fd < 0 || handle.readStop === undefined) return null;
+    const socket = tcpSocketOf(stream);
+    const [handle, descriptor] = [handleOf(socket), descriptorOf(socket)];
+    if (descriptor === null || handle?.readStop === undefined) return null;
     const session = stream instanceof NativeTlsSocket ? stream.release() : null;
     if (session === null && stream !== socket) return null; // TLS has ended, and the link must not go on without it
     const buffered: Buffer[] = [];
     for (let more = stream.read(); more !== null; more = stream.read()) buffered.push(more);
     const { isDialled, maxFrameBytes, maxOutboxBytes, answer } = options;
     const rest = Buffer.concat([options.rest, ...buffered]);
-    const id = this.links.open(handle.fd, isDialled, maxFrameBytes, maxOutboxBytes, Buffer.from(answer), rest, session);
+    const id = this.links.open(
+      descriptor,
+      isDialled,
+      maxFrameBytes,
+      maxOutboxBytes,
+      Buffer.from(answer),
+      rest,
+      session,
+    );
     if (id === 0) {
       if (buffered.length > 0) stream.unshift(Buffer.concat(buffered));
       return null;

@@ -7,8 +7,7 @@ import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
 import { NativeFramings } from './native-framing.ts';
-import { SocketLink } from './socket-link.ts';
-import type { DialOptions, Link, Listener, ListenOptions, Transport } from './transport.ts';
+import type { DialOptions, Listener, ListenOptions, Transport } from './transport.ts';
 import { listenUws } from './uws.ts';
 import { loadUws, type Uws } from './uws-port.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
@@ -64,6 +63,7 @@ class WebSocketTransport implements Transport {
   readonly name: Transport['name'];
   readonly uwsUnavailableReason?: string;
   readonly nativeLinks?: NativeLinks;
+  readonly acceptsNative: boolean;
   readonly nativeUnavailableReason?: string;
   readonly #parts: Parts;
   readonly #uws: Uws | null;
@@ -73,6 +73,7 @@ class WebSocketTransport implements Transport {
     this.#parts = parts;
     this.#uws = library instanceof Error ? null : library;
     this.name = this.#uws !== null ? 'uws' : parts.security.credentials === null ? 'ws' : 'tls';
+    this.acceptsNative = parts.accepting !== null;
     if (library instanceof Error) this.uwsUnavailableReason = whyNotLoaded(library);
     if (parts.native !== null) this.nativeLinks = parts.native.links;
     if (parts.nativeUnavailableReason !== null) this.nativeUnavailableReason = parts.nativeUnavailableReason;
@@ -89,15 +90,6 @@ class WebSocketTransport implements Transport {
       credentials,
       native: this.#parts.native,
     });
-  }
-
-  sendToAll(links: readonly Link[], frame: Uint8Array): void {
-    const own: SocketLink[] = [];
-    for (const link of links) {
-      if (link instanceof SocketLink) own.push(link);
-      else link.send(frame);
-    }
-    SocketLink.sendToAll(own, frame);
   }
 }
 

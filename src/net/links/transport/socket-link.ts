@@ -1,7 +1,7 @@
 /** A link on one of Node's sockets, after the upgrade to WebSocket: its close handshake, pings and signs of life. */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
-import { countsOf, type TcpCounts } from '../../../base/tcp-counts.ts';
+import { countsOf, type TcpCounts } from '../../../base/socket-handle.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import { CLOSE_ABNORMAL, CLOSE_NO_CODE, CLOSE_TRY_LATER, closeReason } from './close-codes.ts';
 import { watchDrain } from './drain.ts';
@@ -39,11 +39,11 @@ export class SocketLink implements Link {
   }
 
   /** Sends one frame on several links of one transport. The native ones among them take one call of the addon. */
-  static sendToAll(links: readonly SocketLink[], frame: Uint8Array): void {
+  static sendToAll(links: readonly Link[], frame: Uint8Array): void {
     const ids: number[] = [];
     let native: NativeLink | null = null;
     for (const link of links) {
-      if (link.native === null || !link.#isOpen) link.send(frame);
+      if (!(link instanceof SocketLink) || link.native === null || !link.#isOpen) link.send(frame);
       else {
         native = link.native;
         ids.push(native.id);

@@ -2,7 +2,7 @@
 
 import type { NativeLink, NativeLinks } from '../../../base/addon/addon.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
-import type { TcpCounts } from '../../../base/tcp-counts.ts';
+import type { TcpCounts } from '../../../base/socket-handle.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 
 export interface Link {
@@ -97,10 +97,10 @@ export interface Transport {
   readonly uwsUnavailableReason?: string;
   /** The links between workers and scribes are among these, as far as the other side agrees. */
   readonly nativeLinks?: NativeLinks;
+  /** True if any caller may ask for a native link, which takes two descriptors. */
+  readonly acceptsNative?: boolean;
   /** Why a server has no native links. */
   readonly nativeUnavailableReason?: string;
-  /** Sends one frame on several links of this transport, if that is cheaper than one by one. */
-  sendToAll?(links: readonly Link[], frame: Uint8Array): void;
   /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
   listen(options: ListenOptions): Promise<Listener>;
   /** Starts to connect. The returned function cancels the attempt or closes the link. */

@@ -13,6 +13,7 @@ import { MARK_BYTES, Receipts } from './receipts.ts';
 import type { Link, LinkHandlers, Listener, ListenOptions } from './transport.ts';
 import { isHeardOut, UwsLimiter } from './uws-limiter.ts';
 import { listenOn, type TemplatedApp, type Uws, type WebSocket } from './uws-port.ts';
+import { WriteGatherer } from './write-gatherer.ts';
 
 const IDLE_TIMEOUT_SECONDS = 16;
 const SEND_DROPPED = 2;
@@ -36,6 +37,9 @@ class UwsLink implements Link {
   #draining: { readonly code: number; readonly reason: string; said(): void } | null = null;
   #closeCode: number | undefined;
   readonly #receipts = new Receipts();
+  readonly #gatherer = new WriteGatherer((frames) => {
+    this.#socket?.cork(() => frames.every((frame) => this.#write(frame)));
+  });
   /** Number of frames, pings and pongs received. Counts no bytes: uWebSockets.js reports only complete frames. */
   #received = 0;
 
@@ -50,7 +54,7 @@ class UwsLink implements Link {
   }
 
   get outboxBytes(): number {
-    return this.#socket?.getBufferedAmount() ?? 0;
+    return (this.#socket?.getBufferedAmount() ?? 0) + this.#gatherer.bytes;
   }
 
   get received(): number {
@@ -58,16 +62,21 @@ class UwsLink implements Link {
   }
 
   send(frame: Uint8Array): boolean {
-    const socket = this.#socket;
-    if (socket === undefined || this.#closing) return false;
-    const fits = socket.getBufferedAmount() + frame.length <= this.#maxOutboxBytes;
+    if (this.#socket === undefined || this.#closing) return false;
     this.#receipts.sent();
-    if (fits && socket.send(frame, true) !== SEND_DROPPED) return true;
-    this.abort();
-    return false;
+    if (this.outboxBytes + frame.length > this.#maxOutboxBytes) this.abort();
+    else if (!this.#gatherer.gather(frame) && !this.#closing) this.#write(frame);
+    return !this.#closing;
+  }
+
+  #write(frame: Uint8Array): boolean {
+    const isQueued = this.#socket?.send(frame, true) !== SEND_DROPPED;
+    if (!isQueued) this.abort();
+    return isQueued;
   }
 
   close(code: number, reason: string): void {
+    this.#gatherer.flush();
     if (this.#closing) return;
     this.#closing = true;
     this.#closeCode = code;

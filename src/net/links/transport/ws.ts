@@ -14,7 +14,7 @@ import { LOOPBACK_ONLY, type Security } from '../../security.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { explainTls, isAboutCertificates } from '../../tls/explain.ts';
-import { NativeTlsSocket } from '../../tls/native-socket.ts';
+import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
 import { CLOSE_GOING_AWAY } from './close-codes.ts';
 import { type Framing, type FramingOptions, StreamFraming } from './framing.ts';
 import type { NativeFramings } from './native-framing.ts';
@@ -55,8 +55,6 @@ function connectTo(address: string, credentials: Credentials | null, isNative: b
     return new NativeTlsSocket(connect({ host, port, lookup }), credentials.settings, named?.servername ?? '');
   return connectTls({ host, port, lookup, ...named, secureContext: credentials.context, checkServerIdentity: anyHost });
 }
-
-const socketOf = (stream: Stream): Socket => (stream instanceof NativeTlsSocket ? stream.below : stream);
 
 /**
  * Whoever has made the TLS handshake keeps the connection. One without TLS is native if both sides say so. `optionsIf` is told
@@ -108,7 +106,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
     const framingOptions = { maxFrameBytes, maxOutboxBytes, isDialled: true, answer: '', rest: head!.rest };
     const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
     if (framing === null) return fail('the connection has ended, or no further file can be opened');
-    link = new SocketLink(socketOf(socket), framing, { remote, certified });
+    link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified });
     link.start(options.opened(link));
   });
   return () => (link === undefined ? fail('cancelled') : link.close(CLOSE_GOING_AWAY, 'closing'));
@@ -141,7 +139,7 @@ export async function listenWs(
         };
       });
       if (framing === null) return leave();
-      const socket = socketOf(stream);
+      const socket = tcpSocketOf(stream);
       port.admit(socket);
       const link = new SocketLink(socket, framing, { remote: socket.remoteAddress ?? 'unknown', certified });
       links.add(link);

@@ -28,7 +28,7 @@ export class BatchMemory {
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;
 
-  /** `isAllSent`: true if no open link has anything queued. */
+  /** `isAllSent`: true if no open link still reads the memory of a frame. */
   constructor(isAllSent: () => boolean) {
     this.#isAllSent = isAllSent;
   }
