@@ -8,7 +8,7 @@ import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-fi
 import { address, addresses, badOption, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({
-  description: 'What serves links: auto is native for replication, else the first that loads.',
+  description: 'What serves links: with auto, replication is native, and a worker without TLS takes uws for the rest.',
   defaultValue: 'auto',
   choices: ['auto', 'uws', 'ws'],
 });

@@ -73,10 +73,12 @@ export interface LinksStatus {
   /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
   readonly uwsUnavailableReason: string | null;
   /**
-   * Why links between workers and scribes are not native, so that scribes have no fast path; null if they all are. Absent in
-   * the status of an older server.
+   * Why this node's links between workers and scribes are not native, so that they have no fast path; null if it offers that.
+   * Absent in the status of an older server.
    */
   readonly nativeUnavailableReason?: string | null;
+  /** The ids of the servers of the other role whose link is not native at both ends. Absent in the status of an older server. */
+  readonly notNativeWith?: readonly string[];
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
@@ -102,10 +104,18 @@ export interface LinksStatus {
 /** Names what serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
-  const { transport, uwsUnavailableReason: whyNotUws, nativeUnavailableReason: whyNotNative } = links;
+  const {
+    transport,
+    uwsUnavailableReason: whyNotUws,
+    nativeUnavailableReason: whyNotNative,
+    notNativeWith = [],
+  } = links;
   const library = whyNotUws ? `${transport}, because ${whyNotUws}` : transport;
-  if (whyNotNative === null) return `native for replication, else ${library}`;
-  return whyNotNative === undefined ? library : `${library}; replication is not native, because ${whyNotNative}`;
+  if (whyNotNative === undefined) return library;
+  if (whyNotNative !== null) return `${library}; replication is not native, because ${whyNotNative}`;
+  const but =
+    notNativeWith.length === 0 ? '' : `; not with ${notNativeWith.join(', ')}: not offered, or no descriptor was left`;
+  return `native for replication, else ${library}${but}`;
 }
 
 /**
@@ -281,7 +291,11 @@ export class Links {
     return {
       transport: this.#options.transport.name,
       uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
-      nativeUnavailableReason: whyNoFastPath ?? this.#whyNotNative,
+      nativeUnavailableReason: whyNoFastPath ?? this.#options.transport.nativeUnavailableReason ?? null,
+      notNativeWith: this.#replicationPeers
+        .filter(({ link }) => link.native == null || link.isPeerNative !== true)
+        .map(({ peer }) => (peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId))
+        .sort(),
       peers: [...this.#peers.values()].map(({ key, link, line }) => ({
         key,
         remote: link.remote,
@@ -312,17 +326,12 @@ export class Links {
     await this.#listener?.close();
   }
 
-  get #whyNotNative(): string | null {
-    const count = this.#plainReplicationLinks;
-    const which = count === 1 ? 'one link' : `${count} links`;
-    const ofOthers = count === 0 ? null : `on ${which}, the other side does not offer it, or descriptors were short`;
-    return this.#options.transport.nativeUnavailableReason ?? ofOthers;
+  get #replicationPeers(): readonly PeerLink[] {
+    return [...this.#peers.values()].filter(({ peer, isReader }) => peer.role !== this.#identity.role && !isReader);
   }
 
   #peersChanged(): void {
-    const isPlain = ({ peer, isReader, link }: PeerLink): boolean =>
-      peer.role !== this.#identity.role && !isReader && link.native == null;
-    this.#plainReplicationLinks = [...this.#peers.values()].filter(isPlain).length;
+    this.#plainReplicationLinks = this.#replicationPeers.filter(({ link }) => link.native == null).length;
   }
 
   get #members(): readonly ScribeMember[] {

@@ -102,9 +102,11 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       'Free space in the file system of its disk.',
       status.freeBytes === null ? [] : status.freeBytes,
     ),
-    histogram('scriptorium_scribe_sync_duration_seconds', 'How long the disk took for a write and its fsync.', [
-      { value: metrics.syncs },
-    ]),
+    histogram(
+      'scriptorium_scribe_sync_duration_seconds',
+      'How long the disk took for a write and its fsync, without the seals of an idle log.',
+      [{ value: metrics.syncs }],
+    ),
     counter('scriptorium_scribe_written_bytes_total', 'Bytes written to the journal.', status.written.bytes),
     gauge(
       'scriptorium_scribe_damaged_ranges',

@@ -5,6 +5,7 @@ import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../apps/logs/module.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
+import { openSecurity } from '../../net/security.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
@@ -19,6 +20,8 @@ export interface OwnClusterOptions {
   readonly hasLogs?: boolean;
   /** With `hasLogs`: they are those of a typed state machine. */
   readonly isTyped?: boolean;
+  /** All links use TLS. Only with the key-value store. */
+  readonly hasCertificates?: boolean;
   /** Gets a directory with what the servers print. */
   readonly directory: string;
   /** The `scriptorium` script that the servers run. Default: the one of this package. */
@@ -29,11 +32,12 @@ export interface OwnClusterOptions {
 const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
 
 async function startCluster(options: OwnClusterOptions): Promise<Cluster> {
-  const { directory, program, faults, hasLogs = false, isTyped = false } = options;
+  const { directory, program, faults, hasLogs = false, isTyped = false, hasCertificates = false } = options;
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   return await Cluster.start({
     relayed: 'all',
+    tls: hasCertificates,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
     initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
     scribeFlags: ['--allow-buffered'],
@@ -56,6 +60,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const cluster = await startCluster(options).catch((cause: Error) => {
     throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
   });
+  const tls = options.hasCertificates === true ? join(cluster.directory, 'tls') : undefined;
+  const { security, release } = await openSecurity(tls);
   const next = orderOf(options.seed, options.faults);
   const pidsOf = (servers: readonly { readonly id: string }[]): number[] =>
     servers.map(({ id }) => cluster.process(id).pid);
@@ -63,8 +69,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     clusterFile: cluster.clusterFile,
     workers: cluster.workers.map(({ address }) => address),
     http: cluster.workers.map(({ http }) => http),
-    access: ANYBODY,
-    tls: undefined,
+    access: { ...ANYBODY, security },
+    tls,
     prefix: '',
     minFaults: options.faults.length,
     pids: () => ({ workers: pidsOf(cluster.workers), scribes: pidsOf(cluster.scribes) }),
@@ -77,6 +83,6 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
         () => whole(cluster).then(served),
       );
     },
-    end: () => cluster.end(),
+    end: () => cluster.end().finally(release),
   };
 }

@@ -1,9 +1,11 @@
 /** Links between real nodes over real sockets, with each transport that listens. */
 import assert from 'node:assert/strict';
 import { after, describe, it, test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
 import type { Append } from '../../../src/core/messages.ts';
-import { findDuplicate } from '../../../src/net/links/links.ts';
+import { describeTransport, findDuplicate } from '../../../src/net/links/links.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { PING, PONG } from '../../../src/wire/frame.ts';
 import {
@@ -18,6 +20,7 @@ import { encodeMessage } from '../../../src/wire/message.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../../src/wire/protocols.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { MESSAGES, REQUESTS } from '../../wire/samples.ts';
+import { certified, newAuthority } from '../tls/certified.ts';
 import { dial, type End, Server } from './ends.ts';
 import { CLUSTER, LinkNode, type NodeOptions } from './link-nodes.ts';
 import { UWS_DOES_NOT_LOAD } from './uws-skip.ts';
@@ -461,3 +464,24 @@ test('P14: a twin has the id of a worker, and neither its incarnation nor its ad
   );
   assert.equal(findDuplicate(one, [scribe, asPeer(other), asPeer(duplicate)]), duplicate);
 });
+
+for (const hasTls of [false, true])
+  test(`the status names the servers with which a link is not native, ${hasTls ? 'with' : 'without'} TLS`, async (context) => {
+    const authority = await newAuthority();
+    const start = async (role: NodeOptions['role'], key: string, choice: 'auto' | 'ws'): Promise<LinkNode> => {
+      const directory = await certified(authority, { role, id: `node-${key}` });
+      const credentials = hasTls ? await Credentials.open(directory, silentLogger) : null;
+      const security = { credentials, insecure: false };
+      const node = new LinkNode({ transport: await selectTransport(choice, security, role), role, key, security });
+      context.after(() => node.links.close().then(() => credentials?.close()));
+      return node;
+    };
+    const scribes = [await start('scribe', 'aa', 'auto'), await start('scribe', 'ab', 'ws')];
+    const worker = await start('worker', 'bb', 'auto');
+    worker.want(...(await Promise.all(scribes.map((scribe) => scribe.listen()))));
+    await Promise.all([worker.untilCount('up', 2), ...scribes.map((scribe) => scribe.untilCount('up', 1))]);
+    const [ofWorker, ofNative, ofOther] = [worker, ...scribes].map(({ links }) => describeTransport(links.status()));
+    assert.match(ofWorker!, /^native for replication, .*; not with node-ab: /);
+    assert.match(ofNative!, /^native for replication, else \w+$/);
+    assert.match(ofOther!, /not native, because the transport ws was chosen$/);
+  });

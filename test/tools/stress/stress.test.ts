@@ -10,7 +10,9 @@ import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
+import { FAULT_NAMES, type FaultName } from '../../../src/tools/stress/faults.ts';
+import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
+import { runStress } from '../../../src/tools/stress/run.ts';
 import { operate, succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
@@ -68,6 +70,15 @@ for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
     assert.equal(code, 0, stdout + stderr);
     for (const fault of faults) assert.ok(stdout.includes(`${fault}: `), stdout);
   });
+
+const FAULTS_WITH_TLS: readonly FaultName[] = budget(['power-loss', 'full-disk'], FAULT_NAMES);
+
+test(`with TLS under ${FAULTS_WITH_TLS.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async () => {
+  const run = { seed: 7, directory: temporaryDirectory() };
+  const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true });
+  const { verdict, report } = await runStress(target, { ...run, seconds: budget(1, SOAK_MINUTES * 60) });
+  assert.equal(verdict, 'valid', report);
+});
 
 // `stress --cluster` and `bench --cluster` work on a cluster that others run and harm, and leave the keys of its users as they
 // were.

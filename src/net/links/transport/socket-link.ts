@@ -18,6 +18,7 @@ export class SocketLink implements Link {
   readonly remote: string;
   readonly certified: CertifiedName | null;
   readonly native: NativeLink | null;
+  readonly isPeerNative: boolean;
   readonly givesFramesAway = true;
   readonly #socket: Socket;
   readonly #framing: Framing;
@@ -30,9 +31,10 @@ export class SocketLink implements Link {
   #peersReason = '';
   #drained = (): void => {};
 
-  constructor(socket: Socket, framing: Framing, { remote, certified }: Pick<Link, 'remote' | 'certified'>) {
-    this.remote = remote;
-    this.certified = certified;
+  constructor(socket: Socket, framing: Framing, peer: Required<Pick<Link, 'remote' | 'certified' | 'isPeerNative'>>) {
+    this.remote = peer.remote;
+    this.certified = peer.certified;
+    this.isPeerNative = peer.isPeerNative;
     this.native = framing.native;
     this.#socket = socket;
     this.#framing = framing;

@@ -26,6 +26,8 @@ export interface Link {
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
   readonly native?: NativeLink | null;
+  /** True if the peer has said that its addon does so too. With TLS, one side may be native alone. */
+  readonly isPeerNative?: boolean;
   /** How long the frame that is being reported was held back for a quorum, in milliseconds. Only native links do that. */
   readonly heldMillis?: number;
   /** What the kernel counted on this connection; null if it does not tell. uWebSockets.js offers no way to ask it. */

@@ -106,7 +106,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
     const framingOptions = { maxFrameBytes, maxOutboxBytes, isDialled: true, answer: '', rest: head!.rest };
     const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
     if (framing === null) return fail('the connection has ended, or no further file can be opened');
-    link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified });
+    link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified, isPeerNative: saysNative(head!) });
     link.start(options.opened(link));
   });
   return () => (link === undefined ? fail('cancelled') : link.close(CLOSE_GOING_AWAY, 'closing'));
@@ -141,7 +141,8 @@ export async function listenWs(
       if (framing === null) return leave();
       const socket = tcpSocketOf(stream);
       port.admit(socket);
-      const link = new SocketLink(socket, framing, { remote: socket.remoteAddress ?? 'unknown', certified });
+      const remote = socket.remoteAddress ?? 'unknown';
+      const link = new SocketLink(socket, framing, { remote, certified, isPeerNative: saysNative(head) });
       links.add(link);
       link.start(options.accept(link));
       socket.on('close', () => {
