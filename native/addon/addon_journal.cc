@@ -103,7 +103,7 @@ void NativeJournal::Deliver(Napi::Env env) {
   // Clear the "wake-up queued" flag before reading the events, so that any later event queues a new wake-up.
   wake_waits_.store(false);
   // The engine's threads report events before `journal_` is set, and even if opening fails. These wait for Open().
-  if (!recovered_) return;
+  if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
   const uint64_t durable = durable_ticket_;

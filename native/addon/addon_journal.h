@@ -179,6 +179,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void LetGo(Napi::Env env) {
     napi_remove_env_cleanup_hook(env, OnEnvironmentEnd, this);
     wake_.Release();
+    // They lead back to this object, which could otherwise never be collected.
+    for (auto* listener : {&on_durable_, &on_failure_, &on_damage_, &on_space_, &on_blocked_on_space_})
+      listener->Reset();
   }
 
   OpenOptions options_;

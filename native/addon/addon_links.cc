@@ -34,6 +34,8 @@ bool Link::Start(Napi::Env env) {
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
+  // The parts of a slow message count as heartbeats, which only the event loop sees to.
+  if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();
   return connection_;
@@ -56,10 +58,10 @@ void Link::OnEvents(Napi::Env env, int events) {
   if (is_reading()) {
     const bool may_receive =
         (events & UV_READABLE) != 0 && connection_->reader().Peek().kind == FrameReader::Kind::kNone;
-    const bool has_received = may_receive && connection_->Receive();
+    if (may_receive) connection_->Receive();
     DeliverItems(env);
     if (!env.IsExceptionPending()) links_.DeliverQuorum(env);
-    if (is_reading() && !env.IsExceptionPending()) DeliverState(env, has_received);
+    if (is_reading() && !env.IsExceptionPending()) DeliverState(env);
   }
   if (watch_ == nullptr) return;
   if (env.IsExceptionPending()) watch_->Soon();
@@ -95,15 +97,22 @@ void Link::DeliverItems(Napi::Env env) {
   }
 }
 
-void Link::DeliverState(Napi::Env env, bool has_received) {
+void Link::DeliverState(Napi::Env env) {
   using Event = NativeLinks::Event;
+  const uint64_t received_bytes = connection_->received_bytes();
+  const bool has_received = std::exchange(seen_bytes_, received_bytes) != received_bytes;
   const Connection::State input = connection_->input();
   if (input == Connection::State::kOpen) {
     if (has_received && connection_->reader().in_message()) links_.Queue(id_, Event::kPartial);
   } else {
     if (reply_.is_held()) ReleaseReply();
     if (input == Connection::State::kEnded && !std::exchange(has_told_end_, true)) links_.Queue(id_, Event::kEnded);
-    if (connection_->is_closed() && !std::exchange(has_told_close_, true)) links_.Queue(id_, Event::kClosed);
+    if (connection_->is_closed() && !std::exchange(has_told_close_, true)) {
+      const std::string failure = connection_->tls_failure();
+      const std::span reason(reinterpret_cast<const uint8_t*>(failure.data()), failure.size());
+      if (!reason.empty()) links_.Queue(id_, Event::kViolation, kCloseProtocolError, reason);
+      links_.Queue(id_, Event::kClosed);
+    }
   }
   links_.Deliver(env);
 }
@@ -140,6 +149,8 @@ std::shared_ptr<Link> NativeLinks::Find(const Napi::Value& links, const Napi::Va
   return link == nullptr ? nullptr : link->shared_from_this();
 }
 
+// (events, listener). The caller keeps both alive: the listener leads back here, so this object could never be
+// collected.
 NativeLinks::NativeLinks(const Napi::CallbackInfo& info) : ObjectWrap(info) {
   const Result<std::span<const uint8_t>> events = ToBytes(info[0], "events");
   if (!events.ok() || events.value().size() < kMinEventsBytes || !info[1].IsFunction()) {
@@ -147,9 +158,9 @@ NativeLinks::NativeLinks(const Napi::CallbackInfo& info) : ObjectWrap(info) {
     return;
   }
   auto array = info[0].As<Napi::Uint8Array>();
-  events_reference_ = Napi::Persistent(array);
+  events_reference_ = Napi::Weak(array);
   events_ = {array.Data(), array.ByteLength()};
-  listener_ = Napi::Persistent(info[1].As<Napi::Function>());
+  listener_ = Napi::Weak(info[1].As<Napi::Function>());
   info.This().As<Napi::Object>().TypeTag(&kLinksTag);
 }
 
@@ -189,7 +200,10 @@ Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   connection->SendRaw(answer.value());
   link->Update();
   links_[last_id_] = link;
-  Ref();  // An open link keeps this object alive.
+  // An open link keeps all three alive.
+  Ref();
+  listener_.Ref();
+  events_reference_.Ref();
   return ToNumber(env, last_id_);
 }
 
@@ -222,6 +236,8 @@ void NativeLinks::Close(const Napi::CallbackInfo& info) {
   link->Close();
   links_.erase(uint32_t{link->id_});
   Unref();
+  listener_.Unref();
+  events_reference_.Unref();
 }
 
 Napi::Value NativeLinks::Received(const Napi::CallbackInfo& info) {

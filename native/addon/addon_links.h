@@ -33,7 +33,7 @@ class Link : public std::enable_shared_from_this<Link> {
   bool Start(Napi::Env env);
   void OnEvents(Napi::Env env, int events);
   void DeliverItems(Napi::Env env);
-  void DeliverState(Napi::Env env, bool has_received);
+  void DeliverState(Napi::Env env);
   void ReleaseReply();
   void Update();
   void Close();
@@ -44,6 +44,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::shared_ptr<Connection> connection_;
   LoopWatch* watch_ = nullptr;  // Null once the link is closed.
   HeldReply reply_;
+  uint64_t seen_bytes_ = 0;  // What had arrived when the state was last delivered.
   bool is_lent_ = false;
   bool owes_item_ = false;  // Otherwise the same frame could go back and forth between the threads.
   bool has_told_end_ = false;

@@ -37,7 +37,8 @@ Napi::Value MakeTlsContext(const Napi::CallbackInfo& info) {
 Napi::Function NativeTlsSession::Class(Napi::Env env) {
   return DefineClass(
       env, "NativeTlsSession",
-      {InstanceMethod<&NativeTlsSession::Exchange>("exchange"), InstanceMethod<&NativeTlsSession::Peer>("peer")});
+      {InstanceMethod<&NativeTlsSession::Exchange>("exchange"), InstanceMethod<&NativeTlsSession::Peer>("peer"),
+       InstanceMethod<&NativeTlsSession::Close>("close")});
 }
 
 std::unique_ptr<TlsSession> NativeTlsSession::Take(const Napi::Value& value) {
@@ -67,7 +68,7 @@ Napi::Value NativeTlsSession::Exchange(const Napi::CallbackInfo& info) {
   const Result<std::span<const uint8_t>> arrived = ToBytes(info[0], "arrived");
   const Result<std::span<const uint8_t>> to_send = ToBytes(info[1], "toSend");
   if (!arrived.ok() || !to_send.ok()) return Throw(env, arrived.ok() ? to_send.status() : arrived.status());
-  if (session_ == nullptr) return Throw(env, Status(Code::kClosed, "a link has taken this session"));
+  if (session_ == nullptr) return Throw(env, Status(Code::kClosed, "this session was closed, or a link has taken it"));
   ByteQueue plain(0);
   session_->input().Append(arrived.value());
   const TlsSession::State state = session_->Decrypt(plain);

@@ -25,6 +25,8 @@ class NativeTlsSession final : public Napi::ObjectWrap<NativeTlsSession> {
  private:
   Napi::Value Exchange(const Napi::CallbackInfo& info);
   Napi::Value Peer(const Napi::CallbackInfo& info);
+  // The garbage collector does not know how much memory a session takes.
+  void Close(const Napi::CallbackInfo&) { session_.reset(); }
 
   std::unique_ptr<TlsSession> session_;
 };

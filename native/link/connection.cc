@@ -23,24 +23,28 @@ Connection::Connection(int descriptor, const Options& options, std::unique_ptr<T
 
 Connection::~Connection() { close(descriptor_); }
 
-bool Connection::Receive() {
+void Connection::Receive() {
   const std::lock_guard lock(mutex_);
-  if (input_ != State::kOpen) return false;
+  if (input_ != State::kOpen) return;
   ByteQueue& queue = tls_ == nullptr ? reader_.input() : tls_->input();
   const std::span<uint8_t> space = queue.FreeSpace(kMinReceiveBytes);
   const ssize_t count = recv(descriptor_, space.data(), space.size(), MSG_DONTWAIT);
   if (count == 0) input_ = State::kEnded;
   if (count < 0 && !WouldBlock()) input_ = State::kFailed;
-  if (count <= 0) return false;
+  if (count <= 0) return;
   queue.Filled(static_cast<size_t>(count));
   received_bytes_ += static_cast<size_t>(count);
-  if (tls_ == nullptr) return true;
+  if (tls_ == nullptr) return;
   const size_t waiting = outbox_.size();
   input_ = tls_->Decrypt(reader_.input());
   // TLS may answer by itself, as it does to a change of keys. That must not escape the bound.
   if (outbox_.size() > waiting) Drain();
   if (outbox_.size() > waiting && outbox_.size() > options_.max_outbox_bytes) Break();
-  return true;
+}
+
+std::string Connection::tls_failure() {
+  const std::lock_guard lock(mutex_);
+  return tls_ == nullptr || tls_->failure().empty() ? "" : "TLS: " + tls_->failure();
 }
 
 bool Connection::Send(Opcode opcode, std::span<const uint8_t> payload) {

@@ -31,9 +31,11 @@ class Connection {
 
   int descriptor() const { return descriptor_; }
   FrameReader& reader() { return reader_; }
-  // Reads from the socket once. Call it only if the reader has no item. Returns true if bytes have come.
-  bool Receive();
+  // Reads from the socket once. Call it only if the reader has no item.
+  void Receive();
   State input() const { return input_; }
+  // Why TLS has failed; empty if it has not.
+  std::string tls_failure();
   uint64_t received_bytes() const { return received_bytes_; }
 
   // Sends a frame from the memory in which it lies, and copies only what the kernel does not take at once. If too much

@@ -10,7 +10,7 @@ namespace scriptorium {
 namespace {
 
 // A message that takes longer to arrive is left to the event loop, which counts its parts as heartbeats.
-constexpr double kMaxPartialMillis = 30;
+constexpr int kMaxPartialMillis = 30;
 
 uint64_t TicketOrZero(const Result<uint64_t>& ticket) { return ticket.ok() ? ticket.value() : 0; }
 
@@ -98,19 +98,21 @@ void FastPathThread::Run() {
   for (;;) {
     std::shared_ptr<Connection> link;  // Keeps the descriptor open while it is polled.
     int completions = -1;
+    bool is_in_message = false;
     {
       const std::lock_guard lock(mutex_);
       if (is_stopping_) return;
       if (rule_) completions = journal_->event_descriptor();
       if (rule_ && !is_handed_back_) link = link_;
+      is_in_message = link != nullptr && partial_since_millis_.has_value();
     }
     pollfd watched[] = {
         {wake_descriptor_, POLLIN, 0}, {link ? link->descriptor() : -1, POLLIN, 0}, {completions, POLLIN, 0}};
-    if (poll(watched, std::size(watched), -1) <= 0) continue;
+    if (poll(watched, std::size(watched), is_in_message ? kMaxPartialMillis : -1) < 0) continue;
     const bool is_woken = watched[0].revents != 0;
     const bool is_readable = watched[1].revents != 0;
     if (eventfd_t count; is_woken) eventfd_read(wake_descriptor_, &count);
-    const bool has_taken = (is_woken || is_readable) && TakeFrames(is_readable);
+    const bool has_taken = (is_woken || is_readable || is_in_message) && TakeFrames(is_readable);
     // Without an event descriptor, the journal has a thread of its own to write.
     if (watched[2].revents != 0 || (has_taken && journal_->event_descriptor() >= 0)) journal_->Drive(false, has_taken);
   }
@@ -133,7 +135,7 @@ bool FastPathThread::TakeFrames(bool is_readable) {
   const bool is_refused = reader.Peek().kind != Kind::kNone || link_->input() != Connection::State::kOpen;
   if (has_taken || !reader.in_message()) partial_since_millis_.reset();
   if (reader.in_message() && !partial_since_millis_) partial_since_millis_ = now;
-  if (is_refused || now - partial_since_millis_.value_or(now) > kMaxPartialMillis) HandBack();
+  if (is_refused || now - partial_since_millis_.value_or(now) >= kMaxPartialMillis) HandBack();
   return has_taken;
 }
 

@@ -15,7 +15,6 @@ constexpr uint8_t kMaxShortLength = 125;
 constexpr uint8_t kLength16 = 126;
 constexpr uint8_t kLength64 = 127;
 
-constexpr uint16_t kCloseProtocolError = 1002;
 constexpr uint16_t kCloseUnsupported = 1003;
 constexpr uint16_t kCloseNoCode = 1005;
 constexpr uint16_t kCloseTooBig = 1009;

@@ -14,6 +14,8 @@ namespace scriptorium {
 
 enum class Opcode : uint8_t { kContinuation = 0, kText = 1, kBinary = 2, kClose = 8, kPing = 9, kPong = 10 };
 
+inline constexpr uint16_t kCloseProtocolError = 1002;
+
 // The header of a final frame. Only browsers need a mask, so the one that is sent is zero.
 class FrameHeader {
  public:

@@ -96,6 +96,8 @@ export interface NativeTlsSession {
     readonly failure: string | null;
   };
   peer(): { readonly certificates: readonly Buffer[]; readonly verifyResult: number };
+  /** Frees the session, unless a link has taken it. */
+  close(): void;
 }
 
 export interface NativeInspection {

@@ -124,6 +124,7 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#closeSession();
     this.below.destroy();
     done(error);
   }
@@ -162,8 +163,13 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     else this.destroy(failure(`${this.authorizationError}`, `its certificate is invalid: ${this.authorizationError}`));
   }
 
-  #ended(): void {
+  #closeSession(): void {
+    this.#session?.close();
     this.#session = undefined;
+  }
+
+  #ended(): void {
+    this.#closeSession();
     if (this.#isEstablished) this.push(null);
     else this.destroy(failure('ECONNRESET', 'the connection was closed before TLS was established'));
   }

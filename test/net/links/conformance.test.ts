@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { writeSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
+import { descriptorOf } from '../../../src/base/socket-handle.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
 import { Credentials } from '../../../src/net/tls/credentials.ts';
@@ -161,6 +163,17 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(far.closes[0]!.code, 1013);
       socket.destroy();
     });
+
+    if (title === 'native, with TLS')
+      it('says why when a TLS record is damaged', async () => {
+        const { socket, far } = await rawPair();
+        const reasons: string[] = [];
+        Object.assign(far, { violated: (reason: string) => reasons.push(reason) });
+        writeSync(descriptorOf(socket)!, Uint8Array.of(23, 3, 3, 0, 32, ...pattern(32, 0)));
+        await far.untilClosed();
+        assert.match(reasons.join(), /^TLS: decryption failed/);
+        socket.destroy();
+      });
 
     it('N16: refuses text frames with 1003', async () => {
       const { socket, far } = await rawPair();

@@ -2,13 +2,16 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import { BINARY, wholeFrame } from '../../../src/net/links/transport/ws-frames.ts';
+import { collectGarbage } from '../../../src/node/machine/memory/collect-garbage.ts';
+import type { Journal } from '../../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import { decodeBatches } from '../../../src/wire/batch/batch.ts';
 import { PING } from '../../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { dial, type End, Server } from '../../net/links/ends.ts';
-import { freshJournal, makeBatch } from '../../storage/temporary.ts';
+import { dial, type End, rawUpgraded, Server } from '../../net/links/ends.ts';
+import { freshJournal, makeBatch, TestJournal } from '../../storage/temporary.ts';
 
 const LEADER = { term: 1, incarnation: 'a'.repeat(32), round: 0, leaseMillis: 0 };
 const HOUR_MILLIS = 3_600_000;
@@ -40,12 +43,16 @@ async function connect(context: TestContext, count: number): Promise<{ readonly 
 
 async function granted(context: TestContext) {
   const { leader, scribe } = (await connect(context, 1))[0]!;
+  return { leader, scribe, journal: await lend(context, scribe) };
+}
+
+async function lend(context: TestContext, scribe: End): Promise<Journal> {
   const { journal } = await freshJournal(temporaryDirectory(), { genesis: [makeBatch({ firstIndex: 1 })] });
   context.after(() => journal.close());
   const grant = { ...LEADER, tail: 1, durable: 1, acknowledged: 1, commit: 1, fsyncMicros: 0, maxLeaseMillis: 0 };
   const revoke = (): void => void journal.revokeFastPath();
   assert.ok(journal.grantFastPath(scribe.link!.native!, { ...grant, unfinished: [] }, HOUR_MILLIS, 0, revoke));
-  return { leader, scribe, journal };
+  return journal;
 }
 
 test('appends are stored and answered while the event loop does not run', async (context) => {
@@ -74,6 +81,39 @@ test('a grant that has run out takes nothing, so a scribe whose event loop hangs
   leader.link!.send(append(2));
   await scribe.frameCount(1);
   assert.equal(journal.sublog(CLUSTER_SUBLOG).tail.index, 1);
+});
+
+test('N19: a message that stalls is left to the event loop, which hears of its first part', async (context) => {
+  const server = await Server.start(await selectTransport('auto', undefined, 'scribe'));
+  const leader = await rawUpgraded(server.listener.port);
+  context.after(() => leader.destroy() && server.listener.close());
+  const scribe = await server.next();
+  await lend(context, scribe);
+  const frame = wholeFrame(BINARY, append(2), true);
+  leader.write(frame.subarray(0, 50));
+  await new Promise<void>((heard) => (scribe.partial = heard));
+  leader.write(frame.subarray(50));
+  await scribe.frameCount(1);
+});
+
+test('the addon keeps neither links nor a journal alive once they are closed', async () => {
+  const use = async (): Promise<WeakRef<object>[]> => {
+    const transport = await selectTransport('auto', undefined, 'scribe');
+    const server = await Server.start(transport);
+    const leader = await dial(transport, server.address);
+    await Promise.all([server.listener.close(), leader.untilClosed()]);
+    const directory = temporaryDirectory();
+    await (await freshJournal(directory)).journal.close();
+    const { journal }: TestJournal = await TestJournal.open(directory, { onDamage: () => void journal.damage() });
+    await journal.close();
+    return [new WeakRef(transport.nativeLinks!), new WeakRef(journal)];
+  };
+  const used = await use();
+  for (let round = 0; used.some((it) => it.deref() !== undefined); round++) {
+    assert.ok(round < 20, `alive: ${used.map((it) => it.deref()?.constructor.name)}`);
+    await new Promise(setImmediate);
+    collectGarbage();
+  }
 });
 
 test('a leader hears of every scribe, of the newest reply only, and of a new round in order', async (context) => {

@@ -21,9 +21,11 @@ export class NativeFramings {
   readonly links: NativeLinks;
   readonly #events = Buffer.allocUnsafeSlow(EVENTS_BYTES);
   readonly #open = new Map<number, NativeFraming>();
+  /** The addon holds it only while a link is open. */
+  readonly #listener = (bytes: number, own: Buffer | undefined): void => this.#report(bytes, own);
 
   constructor() {
-    this.links = new (addon().NativeLinks)(this.#events, (bytes, own) => this.#report(bytes, own));
+    this.links = new (addon().NativeLinks)(this.#events, this.#listener);
   }
 
   /** Returns null if the addon cannot have the connection. One without TLS can then still be used. */

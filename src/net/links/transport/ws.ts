@@ -5,7 +5,7 @@
  */
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { isScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { splitAddress } from '../../address.ts';
 import { endGently } from '../../lingering-close.ts';
 import { lookup } from '../../name-lookup.ts';
@@ -34,6 +34,7 @@ import {
 
 const UPGRADE_TIMEOUT_MILLIS = 5000;
 const CLOSE_MILLIS = 4000;
+const NOT_TAKEN = 'no further file can be opened, or the connection has ended';
 
 /** A server may move, so its certificate is checked for its name in the cluster and not for its host. */
 const anyHost = (): undefined => undefined;
@@ -105,7 +106,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
     const { maxFrameBytes, maxOutboxBytes, address: remote } = options;
     const framingOptions = { maxFrameBytes, maxOutboxBytes, isDialled: true, answer: '', rest: head!.rest };
     const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
-    if (framing === null) return fail('the connection has ended, or no further file can be opened');
+    if (framing === null) return fail(NOT_TAKEN);
     link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified, isPeerNative: saysNative(head!) });
     link.start(options.opened(link));
   });
@@ -138,10 +139,13 @@ export async function listenWs(
           rest: head.rest,
         };
       });
-      if (framing === null) return leave();
       const socket = tcpSocketOf(stream);
-      port.admit(socket);
       const remote = socket.remoteAddress ?? 'unknown';
+      if (framing === null) {
+        options.refused?.(remote, new ScriptoriumError('RESOURCE_EXHAUSTED', NOT_TAKEN));
+        return leave();
+      }
+      port.admit(socket);
       const link = new SocketLink(socket, framing, { remote, certified, isPeerNative: saysNative(head) });
       links.add(link);
       link.start(options.accept(link));
