@@ -79,6 +79,7 @@ export class Cluster extends LocalCluster {
   readonly #workerRelays = new Map<string, Relay>();
   readonly #remove: () => void;
   readonly #disk: LazyDisk | null;
+  readonly #hasCertificates: boolean;
   #nonVoters = 0;
 
   private constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
@@ -88,6 +89,7 @@ export class Cluster extends LocalCluster {
     this.#remove = scratch.remove;
     this.#speed = options.speed;
     this.#disk = disk;
+    this.#hasCertificates = options.tls === true;
   }
 
   /** Makes the directories and starts nothing. */
@@ -147,11 +149,20 @@ export class Cluster extends LocalCluster {
     }
   }
 
-  /** Makes a certificate, in the directory where a server of this name looks for it. Returns this directory. */
-  async certify(role: string, name: string): Promise<string> {
-    const { code, stderr } = await scriptorium('certificate', role, name, '--cluster', this.clusterFile);
+  /** Makes a certificate where a server with the directory `home` looks for it. Returns the directory with the certificate. */
+  async certify(role: string, name: string, home = join(this.directory, name)): Promise<string> {
+    const directory = join(home, 'tls');
+    const { code, stderr } = await scriptorium(
+      'certificate',
+      role,
+      name,
+      '--cluster',
+      this.clusterFile,
+      '--out-dir',
+      directory,
+    );
     if (code !== 0) throw new Error(`certificate: ${stderr}`);
-    return join(this.directory, name, 'tls');
+    return directory;
   }
 
   /** How many scribes were started on a blank directory. */
@@ -186,6 +197,7 @@ export class Cluster extends LocalCluster {
     if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
+    if (this.#hasCertificates) await this.certify('scribe', id, place.directory);
     await this.startScribe(id, ['--join', this.clusterFile, '--id', id]);
     return place;
   }
