@@ -39,6 +39,7 @@ export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError }
 export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
 export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/pack.ts';
 export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
+export type { PackRange } from './wire/ticket.ts';
 
 // Bytes
 

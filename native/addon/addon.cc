@@ -171,6 +171,13 @@ Napi::Value TcpCountsOf(const Napi::CallbackInfo& info) {
   return object;
 }
 
+// Direct I/O needs aligned memory, and JavaScript cannot see where a buffer lies.
+Napi::Value OffsetInPage(const Napi::CallbackInfo& info) {
+  const Result<std::span<const uint8_t>> bytes = ToBytes(info[0], "bytes");
+  if (!bytes.ok()) return Throw(info.Env(), bytes.status());
+  return ToNumber(info.Env(), reinterpret_cast<uintptr_t>(bytes.value().data()) % 4096);
+}
+
 Napi::Value Hold(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), HoldMemory()); }
 
 // The allocator of glibc keeps freed memory that lies below memory in use. That of musl gives it back by itself.
@@ -192,6 +199,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["planRepair"] = Napi::Function::New<Plan>(env, "planRepair");
   exports["repair"] = Napi::Function::New<Repair>(env, "repair");
   exports["bootMillis"] = Napi::Function::New<ReadBootClock>(env, "bootMillis");
+  exports["offsetInPage"] = Napi::Function::New<OffsetInPage>(env, "offsetInPage");
   exports["holdMemory"] = Napi::Function::New<Hold>(env, "holdMemory");
   exports["releaseFreedMemory"] = Napi::Function::New<ReleaseFreedMemory>(env, "releaseFreedMemory");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");

@@ -36,7 +36,14 @@ import {
   readHead,
   startFrame,
 } from './frame.ts';
-import { OBJECT_ANSWERS, OBJECT_CALLS, PACK_ANSWERS, PACK_CALLS } from './object-protocol.ts';
+import {
+  OBJECT_ANSWERS,
+  OBJECT_CALLS,
+  PACK_ANSWERS,
+  PACK_CALLS,
+  TICKET_ANSWERS,
+  TICKET_CALLS,
+} from './object-protocol.ts';
 import { MANIFEST } from './snapshot.ts';
 import { MAX_CODE_BYTES, parseCode } from './thrown-error.ts';
 
@@ -138,6 +145,7 @@ const CALLS = {
   }),
   ...OBJECT_CALLS,
   ...PACK_CALLS,
+  ...TICKET_CALLS,
 };
 
 const THROWN_CODE = prose(MAX_CODE_BYTES)
@@ -166,6 +174,7 @@ const ANSWERS = {
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...OBJECT_ANSWERS,
   ...PACK_ANSWERS,
+  ...TICKET_ANSWERS,
 };
 
 type Numbered<Message> = Message & { readonly request: number };
@@ -219,8 +228,8 @@ export function encodeReply(message: ClientReply): Uint8Array {
 
 function encodeDeclared(codec: Codec<unknown>, message: ClientRequest | ClientReply): Uint8Array {
   const writer = start(FRAME_TYPES[message.kind], message.request, 0);
-  if (message.kind === 'objectBlock' && message.hasHeadroom) return finishFrameBefore(writer, message.bytes);
-  if (message.kind === 'packPiece' && message.hasHeadroom) return finishFrameBefore(writer, message.piece);
+  if ('hasHeadroom' in message && message.hasHeadroom)
+    return finishFrameBefore(writer, message.kind === 'packPiece' ? message.piece : message.bytes);
   codec.write(writer, message);
   return finishFrame(writer);
 }

@@ -91,6 +91,10 @@ export const FRAME_TYPES = {
   packPiece: 96,
   packList: 97,
   archived: 98,
+  askTicketKey: 99,
+  ticketKey: 100,
+  readRanges: 101,
+  packRanges: 102,
 } as const;
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));

@@ -1,13 +1,29 @@
 /** The requests with which objects and packs are stored on a scribe and read from it, and their replies. */
 
 import { badFrame } from './byte-reader.ts';
-import { choice, custom, flag, list, rest, struct, type UnionOf, u16, u32, u64, union, type ValueOf } from './codec.ts';
+import {
+  bytes,
+  choice,
+  custom,
+  flag,
+  list,
+  rest,
+  struct,
+  type UnionOf,
+  u8,
+  u16,
+  u32,
+  u64,
+  union,
+  type ValueOf,
+} from './codec.ts';
 import { ARCHIVE_URL } from './configuration.ts';
 import { HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
 import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, PROOF, type Proof } from './objects.ts';
 import { MAX_PACKS, MAX_PIECE_BLOCKS, PACK_CATALOG } from './pack.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
+import { MAC, RANGES } from './ticket.ts';
 
 /** A bundle or a proven snapshot that a scribe has. */
 export interface ListedObject {
@@ -92,6 +108,16 @@ export const PACK_ANSWERS = {
   packPiece: struct({ piece: rest, hasHeadroom: HAS_HEADROOM }),
   /** `catalog` is the newest by which the scribe has deleted. */
   packList: struct({ catalog: PACK_CATALOG, packs: list(u32, LISTED_PACK, MAX_PACKS) }),
+};
+
+export const TICKET_CALLS = {
+  askTicketKey: struct({}),
+  readRanges: struct({ ranges: RANGES, mac: MAC }),
+};
+
+export const TICKET_ANSWERS = {
+  ticketKey: struct({ key: bytes(u8) }),
+  packRanges: struct({ bytes: rest, hasHeadroom: HAS_HEADROOM }),
 };
 
 export type ObjectCall = UnionOf<typeof OBJECT_CALLS>;

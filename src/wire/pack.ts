@@ -153,11 +153,16 @@ export function checkPiece(name: PackName, bytes: Uint8Array): Piece {
   if (size > MAX_PACK_BYTES || length <= 0 || blocksIn(length) !== blocks || bytes.length !== start + length)
     throw new ScriptoriumError('CORRUPT', `a piece of pack ${name.id} is malformed`);
   const piece = { size, offset, sums: bytes.subarray(PIECE_HEAD_BYTES, start), data: bytes.subarray(start) };
-  const salt = saltOf(name, size);
-  for (let block = 0; block < blocks; block++)
-    if (u32At(piece.sums, SUM_BYTES * block) !== sumOf(salt, first, piece.data, block))
-      throw new ScriptoriumError('CORRUPT', `block ${first + block} of pack ${name.id} does not match its checksum`);
+  checkBlocks(name, piece);
   return piece;
+}
+
+/** Throws CORRUPT unless each block matches its checksum. */
+export function checkBlocks(name: PackName, { size, offset, sums, data }: Piece): void {
+  const [salt, first] = [saltOf(name, size), offset / PACK_BLOCK_BYTES];
+  for (let block = 0; block < blocksIn(data.length); block++)
+    if (u32At(sums, SUM_BYTES * block) !== sumOf(salt, first, data, block))
+      throw new ScriptoriumError('CORRUPT', `block ${first + block} of pack ${name.id} does not match its checksum`);
 }
 
 /** Returns a function that fills a buffer with the next bytes of `parts`. */

@@ -224,6 +224,16 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
   archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77 } },
   listPacks: { kind: 'listPacks', request: 6 },
+  askTicketKey: { kind: 'askTicketKey', request: 6 },
+  readRanges: {
+    kind: 'readRanges',
+    request: 6,
+    ranges: [
+      { pack: 41, offset: 5, length: 70_000 },
+      { pack: 80, offset: 0, length: 1 },
+    ],
+    mac: Buffer.alloc(32, 0xab),
+  },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
@@ -242,6 +252,8 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 };
 
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
+  ticketKey: { kind: 'ticketKey', request: 6, key: Buffer.alloc(32, 0xcd) },
+  packRanges: { kind: 'packRanges', request: 6, bytes: Buffer.from('blocks and sums') },
   packsNoted: { kind: 'packsNoted', request: 6 },
   packPiece: { kind: 'packPiece', request: 6, piece: PIECE },
   packList: { kind: 'packList', request: 6, catalog: CATALOG, packs: [{ id: 41, size: 7, isDamaged: false }] },

@@ -166,6 +166,8 @@ interface Addon {
   planRepair(directory: string): Promise<NativeRepairPlan>;
   repair(directory: string, cut: CutPlace | null): Promise<Repaired>;
   probeDisk(directory: string, writes: number): Promise<NativeDiskProbe>;
+  /** The address of the first byte, modulo 4096. */
+  offsetInPage(bytes: Uint8Array): number;
   holdMemory(): number;
   releaseFreedMemory(): void;
   bootMillis(): number;

@@ -23,7 +23,7 @@ const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
 /** Scribes get from each other what their disks lack. */
 const EVERYBODY: Roles = [...USERS, 'scribe'];
-/** Clients read what is in packs through a worker. */
+/** Clients read what is in packs through a worker, or with a worker's ticket. */
 const KEEPERS: Roles = [...OPERATORS, 'scribe'];
 
 /** The certificates that allow each request. */
@@ -34,6 +34,8 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   readBlock: EVERYBODY,
   readPack: KEEPERS,
   listPacks: KEEPERS,
+  askTicketKey: OPERATORS,
+  readRanges: USERS,
   propose: USERS,
   query: USERS,
   watchWorkers: USERS,

@@ -190,6 +190,11 @@ export class Connection {
     if (this.#closed === null) this.#link.send(encodeRequest({ kind: 'relay', request: 0, leader }));
   }
 
+  /** Bytes that have arrived, also those of an unfinished frame. */
+  get received(): number {
+    return this.#link.received;
+  }
+
   get isOpen(): boolean {
     return this.#closed === null;
   }

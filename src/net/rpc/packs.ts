@@ -18,8 +18,10 @@ import {
   piecesOf,
   sizeOf,
 } from '../../wire/pack.ts';
+import { beyondEnd, type PackRange } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
+import { ReadWindow, TicketIssuer } from './tickets.ts';
 
 export interface PackStore {
   /**
@@ -34,6 +36,12 @@ export interface PackStore {
    */
   read(id: number, offset: number, length: number): Promise<Uint8Array>;
   /**
+   * A ticket with which `Client.readRanges` gets these ranges straight from a scribe, for 15 to 60 s. The client is sent the whole
+   * blocks of PACK_BLOCK_BYTES that they touch. Null if no scribe takes tickets now. Rejects with TOO_LARGE unless these are 1 to
+   * 192 blocks, and no range is empty.
+   */
+  ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array | null>;
+  /**
    * Tells the scribes the committed truth as of log index `index`: they delete packs with id <= `through` that are not in `live`,
    * and fetch those of `live` that they lack. Resolves when a quorum has heard it; the others learn it from these.
    */
@@ -46,10 +54,6 @@ export type PackMembers = () => { readonly scribes: readonly string[]; readonly 
 
 /** Links are opened when they are first needed, and follow the members. */
 export const openPackStore = (access: Access, members: PackMembers): PackStore => new ScribePacks(access, members);
-
-/** Reads under way are kept below what one scribe takes on one link. A small one counts as MIN_READ_BLOCKS. */
-const MAX_READING_BLOCKS = 3 * MAX_PIECE_BLOCKS;
-const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
 
 async function upload(scribe: Peer, pack: number, pieces: Iterable<Uint8Array>, signal: AbortSignal): Promise<void> {
   let before: Promise<unknown> | undefined;
@@ -71,8 +75,8 @@ class ScribePacks implements PackStore {
   readonly #reads: Peers;
   /** The upload that goes on although a quorum has its pack. A scribe has one at most, because it holds the pack in memory. */
   readonly #late = new WeakMap<Peer, AbortController>();
-  readonly #waiting: (() => void)[] = [];
-  #readingBlocks = 0;
+  readonly #window = new ReadWindow();
+  readonly #tickets = new TicketIssuer();
 
   constructor(access: Access, members: PackMembers) {
     this.#access = access;
@@ -116,6 +120,10 @@ class ScribePacks implements PackStore {
     return bytes;
   }
 
+  async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array | null> {
+    return await this.#tickets.issue(this.#current(this.#reads).scribes, ranges);
+  }
+
   async retain(catalog: PackCatalog): Promise<void> {
     const { scribes, quorum } = this.#current(this.#writes);
     const call = { kind: 'retainPacks', catalog } as const;
@@ -128,23 +136,11 @@ class ScribePacks implements PackStore {
     this.#reads.close();
   }
 
-  async #readBlocks(id: number, block: number, blocks: number): Promise<Uint8Array> {
-    const weight = Math.max(MIN_READ_BLOCKS, blocks);
-    if (this.#readingBlocks >= MAX_READING_BLOCKS)
-      await new Promise<void>((resolve) =>
-        this.#waiting.push(() => {
-          this.#readingBlocks += weight;
-          resolve();
-        }),
-      );
-    else this.#readingBlocks += weight;
-    try {
+  #readBlocks(id: number, block: number, blocks: number): Promise<Uint8Array> {
+    return this.#window.run(blocks, async () => {
       const sources = this.#current(this.#reads).scribes;
       return (await readPiece(sources, { clusterId: this.#access.clusterId, id }, block, blocks)).data;
-    } finally {
-      this.#readingBlocks -= weight;
-      while (this.#readingBlocks < MAX_READING_BLOCKS && this.#waiting.length > 0) this.#waiting.shift()!();
-    }
+    });
   }
 
   #current(peers: Peers): { readonly scribes: readonly Peer[]; readonly quorum: number } {
@@ -171,9 +167,6 @@ function shared(source: Iterator<Uint8Array, void>): Iterable<Uint8Array> {
     },
   };
 }
-
-const beyondEnd = (id: number, end: number): ScriptoriumError =>
-  new ScriptoriumError('CORRUPT', `pack ${id} ends before byte ${end}`);
 
 type PackHolder = Callee<Extract<PackCall, { kind: 'readPack' }>>;
 type PackSources = readonly PackHolder[];

@@ -57,6 +57,7 @@ export class Peer implements Callee {
   readonly #silenceMillis: number;
   readonly #closing = new AbortController();
   #connection: Promise<Connection> | null = null;
+  #opened: Connection | null = null;
   #isNear = false;
   #askZoneAt = 0;
   #located = Promise.resolve();
@@ -67,8 +68,23 @@ export class Peer implements Callee {
     this.#silenceMillis = silenceMillis;
   }
 
+  /** True also while it is being opened. */
   get hasLink(): boolean {
     return this.#connection !== null;
+  }
+
+  get isOpen(): boolean {
+    return this.#opened !== null;
+  }
+
+  /** Bytes that have arrived on the open link. */
+  get received(): number {
+    return this.#opened?.received ?? 0;
+  }
+
+  /** Opens the link before a call needs it. */
+  async open(): Promise<void> {
+    await this.#link();
   }
 
   /** Calls are sent in their order, and never twice. Rejects with the server's error, UNREACHABLE or CONNECTION_LOST. */
@@ -114,7 +130,9 @@ export class Peer implements Callee {
     try {
       const options = { responseTimeoutMillis: this.#silenceMillis, signal: this.#closing.signal };
       const connection = await connectTo(this.address, this.#access, options);
+      this.#opened = connection;
       connection.onClosed(() => {
+        this.#opened = null;
         this.#connection = null;
       });
       return connection;
@@ -479,13 +497,15 @@ const isPreferred = (source: Source): boolean =>
 
 /**
  * Resolves with the first success of `act`. Begins with `atOnce` sources: of the caller's zone, or else those that are expected to
- * answer first. If one fails or takes long, the next is asked; each only once.
+ * answer first. If one fails or takes long, the next is asked; each only once. With `progressOf`, a source does not take long
+ * while that count changes: where the caller's own link is the narrow one, a second answer would only slow down the first.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],
   what: string,
   atOnce: number,
   act: (holder: Holder) => Promise<T>,
+  progressOf: (holder: Holder) => number = () => 0,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const untried = new Set(sources);
@@ -500,9 +520,14 @@ export function askAny<Holder extends Source, T>(
         .sort((one, other) => latencyOf(one).expectedMillis - latencyOf(other).expectedMillis);
       const source = able.find(isPreferred) ?? able[0];
       if (source !== undefined) start(source);
-      if (untried.size === 0) return;
+      if (untried.size > 0) wait(source);
+    };
+    const wait = (source: Holder | undefined): void => {
+      const progress = source && progressOf(source);
       const fastest = Math.min(...sources.map((one) => latencyOf(one).millis));
-      cancel = systemClock.setTimer(Math.max(MIN_WAIT_MILLIS, WAIT_FACTOR * fastest), askNext);
+      cancel = systemClock.setTimer(Math.max(MIN_WAIT_MILLIS, WAIT_FACTOR * fastest), () =>
+        (source && progressOf(source)) === progress ? askNext() : wait(source),
+      );
     };
     const start = (source: Holder): void => {
       untried.delete(source);

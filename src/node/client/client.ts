@@ -12,6 +12,7 @@ import type { Transport } from '../../net/links/transport/transport.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
 import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
+import { TicketReader } from '../../net/rpc/tickets.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
@@ -21,7 +22,7 @@ import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
 import { Batcher } from './batcher.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
-import { checkChange, checkQuery } from './commands.ts';
+import { checkBytes, checkChange, checkQuery } from './commands.ts';
 import type { EncodedCommands } from './encoded-commands.ts';
 import { LeaderFinder } from './leader-finder.ts';
 import {
@@ -115,6 +116,7 @@ export class Client implements LogService {
   );
   readonly #finder: LeaderFinder;
   readonly #near: NearWorker | null;
+  readonly #tickets: TicketReader;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
   /** Calls with different deadlines or signals share frames too. Synthetic load has a kind of frame of its own. */
@@ -132,6 +134,7 @@ export class Client implements LogService {
     const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
     const addresses = (): readonly string[] => this.#finder.addresses;
     this.#near = zone === undefined ? null : new NearWorker({ zone, access, responseTimeoutMillis, addresses });
+    this.#tickets = new TicketReader(inZone(access, zone));
     this.#finder = new LeaderFinder(options.workers, {
       transport,
       access,
@@ -212,6 +215,19 @@ export class Client implements LogService {
     return answer.result;
   }
 
+  async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
+    this.#checkOpen();
+    checkBytes('a ticket', ticket);
+    return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
+      this.#tickets
+        .read(ticket, () => !call.settled)
+        .then(
+          (ranges) => call.resolve(ranges),
+          (error: unknown) => call.reject(error),
+        );
+    });
+  }
+
   /**
    * The status of the worker that the client is connected to, which may or may not be the leader.
    * @example const { role, commitIndex } = await client.status();
@@ -250,6 +266,7 @@ export class Client implements LogService {
     this.#synthetic.flush();
     this.#calls.rejectAll('the client was closed');
     this.#near?.close();
+    this.#tickets.close();
     await this.#finder.close();
     this.#releaseSecurity();
   }
@@ -363,6 +380,15 @@ export class Client implements LogService {
     if (this.#closed) throw new ScriptoriumError('CLOSED', 'the client was closed');
   }
 }
+
+/** The id of the cluster may be learned only later. */
+const inZone = (access: Access, zone: string | undefined): Access => ({
+  ...access,
+  zone,
+  get clusterId() {
+    return access.clusterId;
+  },
+});
 
 function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
   const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);

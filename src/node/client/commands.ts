@@ -62,7 +62,7 @@ export function checkChange(change: MembershipChange): void {
 }
 
 /** Throws BAD_OPTION if the value is not a Uint8Array. Without this check, a string would be stored as zeros. */
-function checkBytes(what: string, value: unknown): void {
+export function checkBytes(what: string, value: unknown): void {
   if (types.isUint8Array(value)) return;
   throw new ScriptoriumError(
     'BAD_OPTION',

@@ -73,6 +73,14 @@ export interface LogService {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED.
    */
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+  /**
+   * Only a `Client` has this. Reads straight from the scribes what a service has made a ticket for (`PackStore.ticketFor`).
+   * Resolves with the checked bytes of each range, as views of one buffer. After any error, ask the service for the bytes.
+   * @example const ranges = await client.readRanges(await client.read(Buffer.from('ticket for photo 7')));
+   * @throws UNREACHABLE if this client reaches no scribe; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
+   * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
+   */
+  readRanges?(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
 }
 
 /** Milliseconds that a call waits for its answer, unless its options say otherwise. */

@@ -13,6 +13,7 @@ import { isAboutObjects, isAboutPacks } from '../../wire/object-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import type { ObjectService } from './objects/service.ts';
+import type { RangeReads, RangeReceiver } from './packs/range-reads.ts';
 import type { PackService } from './packs/service.ts';
 
 /** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
@@ -22,6 +23,8 @@ export interface ScribeBackend {
   /** Serves this link alone. */
   readonly objects: Pick<ObjectService, 'call' | 'close'>;
   readonly packs: Pick<PackService, 'call' | 'close'>;
+  /** Shared by all links. */
+  readonly ranges: Pick<RangeReads, 'keys' | 'serve'>;
   status(): object;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
@@ -30,9 +33,10 @@ export interface ScribeBackend {
 }
 
 export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {
-  const { objects, packs, status, measureDisk, probeDisk, override } = backend;
+  const { objects, packs, ranges, status, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
+  const closing = new AbortController();
 
   const answer = (reply: ClientReply): void => void link.send(encodeReply(replyIn(protocol, reply)));
   const refuse = (request: number, error: unknown): void => {
@@ -42,16 +46,32 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
     const { code, outcome, message } = typed;
     answer({ kind: 'failure', request, code, outcome, message, leader: null });
   };
-  const answerLater = (request: number, work: () => Promise<ClientReply>): void => {
-    if (outstanding >= MAX_BLOCK_REQUESTS || link.outboxBytes > MAX_ANSWERS_BYTES) {
-      refuse(request, new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`));
+  const overloaded = (): ScriptoriumError =>
+    new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`);
+  const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
+  /** `work` sends its answer itself. */
+  const begin = (request: number, work: () => Promise<void>): void => {
+    if (outstanding >= MAX_BLOCK_REQUESTS || isCrowded()) {
+      refuse(request, overloaded());
       return;
     }
     outstanding++;
     work()
       .finally(() => outstanding--)
-      .then(answer, (error: unknown) => refuse(request, error));
+      .catch((error: unknown) => refuse(request, error));
   };
+  const answerLater = (request: number, work: () => Promise<ClientReply>): void =>
+    begin(request, () => work().then(answer));
+  const receiverOf = (request: number): RangeReceiver => ({
+    closed: closing.signal,
+    checkReady() {
+      if (isCrowded()) throw overloaded();
+    },
+    send(bytes) {
+      answer({ kind: 'packRanges', request, bytes, hasHeadroom: true });
+      return link.outboxBytes === 0;
+    },
+  });
 
   const handle = (message: ClientRequest): void => {
     const { request } = message;
@@ -72,6 +92,12 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
           status: override(message.settings, message.leaseMillis),
         }));
         break;
+      case 'askTicketKey':
+        answer({ kind: 'ticketKey', request, key: ranges.keys.current() });
+        break;
+      case 'readRanges':
+        begin(request, () => ranges.serve(message.ranges, message.mac, receiverOf(request)));
+        break;
       default:
         if (isAboutPacks(message)) answerLater(request, async () => ({ ...(await packs.call(message)), request }));
         else if (isAboutObjects(message))
@@ -81,6 +107,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
   };
 
   return answerRequests(link, protocol, handle, () => {
+    closing.abort();
     objects.close();
     packs.close();
   });

@@ -36,6 +36,7 @@ import { ObjectService } from './objects/service.ts';
 import { UploadValidation } from './objects/upload-validation.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { type KeeperOptions, PackKeeper } from './packs/keeper.ts';
+import { RangeReads } from './packs/range-reads.ts';
 import { PackRepair } from './packs/repair.ts';
 import { PackService } from './packs/service.ts';
 import { Holds } from './retention/holds.ts';
@@ -273,6 +274,7 @@ export class ScribeNode {
       store.damaged(); // found while the labels were read
       const packFiles = await PackFiles.open(options.directory, clusterId);
       await packFiles.recover();
+      const ranges = new RangeReads(packFiles);
       const links = new Links({
         transport,
         security: opened.security,
@@ -309,6 +311,7 @@ export class ScribeNode {
               {
                 objects: new ObjectService(uploads, () => objectRepair?.rounds.soon(), holds),
                 packs: new PackService(keeper, () => packRepair?.rounds.soon(), archive.hear),
+                ranges,
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
                 probeDisk: () => prober.probe(),

@@ -214,6 +214,7 @@ export class Services {
         await store.retain(catalog);
       },
       read: (id, offset, length) => store.read(id, offset, length),
+      ticketFor: (ranges) => store.ticketFor(ranges),
       close: () => store.close(),
     };
   }

@@ -2,9 +2,10 @@
 import { type FileHandle, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32c } from '../../base/addon/addon.ts';
+import { allEnded } from '../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { ByteReader, u32At } from '../../wire/byte-reader.ts';
-import { ByteWriter } from '../../wire/byte-writer.ts';
+import { ByteWriter, putU32 } from '../../wire/byte-writer.ts';
 import { type ListedPack, PIECE_HEADROOM_BYTES } from '../../wire/object-protocol.ts';
 import {
   blankPiece,
@@ -21,10 +22,14 @@ import {
   type Piece,
   SUM_BYTES,
 } from '../../wire/pack.ts';
+import { beyondEnd, checkedBytesOf, type PackRange, type RangeSlot, slotsOf } from '../../wire/ticket.ts';
 import { cannotMake } from '../file-errors.ts';
 import { NewFile, syncFolder, UNFINISHED } from './new-file.ts';
+import { fill, OpenPacks } from './open-packs.ts';
 
 const PACKS_FOLDER = 'packs';
+/** Node.js has four threads for files, and each range may need a descriptor. */
+const RANGES_AT_ONCE = 4;
 
 interface Stored extends ListedPack {
   isDamaged: boolean;
@@ -91,6 +96,7 @@ export class PackFiles {
   onDamage: (id: number, why: string) => void = () => {};
   readonly #folder: string;
   readonly #packs = new Map<number, Stored>();
+  readonly #open = new OpenPacks();
   #catalog = NO_CATALOG;
   #hasFolder = false;
 
@@ -149,6 +155,7 @@ export class PackFiles {
         await file.write(Buffer.concat([...table, encodeTrailer({ clusterId: this.clusterId, id }, size)]));
         await file.finish();
         this.#packs.set(id, { id, size, isDamaged: false });
+        await this.#open.close(this.#pathOf(id));
         return;
       }
       throw new ScriptoriumError('CORRUPT', `pack ${id} lacks the piece at byte ${written}`);
@@ -165,11 +172,43 @@ export class PackFiles {
     return this.#reading(id, async (file, size) => {
       if (block >= blocksIn(size)) throw cutShort(id);
       const { bytes, sums, data, offset } = blankPiece(size, block, blocks, PIECE_HEADROOM_BYTES);
-      const filled = await Promise.all([fill(file, data, offset), fill(file, sums, sumOffset(size, block))]);
-      if (filled.includes(false)) throw cutShort(id);
+      await Promise.all([fill(file, data, offset), fill(file, sums, sumOffset(size, block))]);
       checkPiece({ clusterId: this.clusterId, id }, bytes);
       return bytes;
     });
+  }
+
+  /**
+   * Fills the aligned memory of the reply to a ticket, and checks it. Rejects with RANGE_GONE, CORRUPT, or IO_ERROR if it may
+   * pass. The files stay open for a moment, or until `close`.
+   */
+  async readRanges(ranges: readonly PackRange[], reply: Uint8Array): Promise<void> {
+    const slots = slotsOf(ranges, reply).values();
+    const work = async (): Promise<void> => {
+      for (const slot of slots) await this.#readRange(slot);
+    };
+    await allEnded(ranges.slice(0, RANGES_AT_ONCE).map(work));
+  }
+
+  close(): Promise<void> {
+    return this.#open.closeAll();
+  }
+
+  #readRange(slot: RangeSlot): Promise<void> {
+    const { pack: id, offset, length } = slot.range;
+    // A wrong range is no damage of this copy.
+    if (offset + length > (this.#packs.get(id)?.size ?? MAX_PACK_BYTES)) throw beyondEnd(id, offset + length);
+    return this.#notingDamage(id, (size) =>
+      this.#open.use(this.#pathOf(id), size, async ({ file, sums }) => {
+        const [start, sumsStart] = [slot.firstBlock * PACK_BLOCK_BYTES, slot.firstBlock * SUM_BYTES];
+        const filled = Math.min(slot.blocks.length, size - start);
+        await fill(file, slot.blocks, start, filled);
+        slot.blocks.subarray(filled).fill(0); // the memory has held replies to others
+        putU32(slot.size, 0, size);
+        slot.sums.set(sums.subarray(sumsStart, sumsStart + slot.sums.length));
+        checkedBytesOf(this.clusterId, slot);
+      }),
+    );
   }
 
   /** Reads every byte of a pack's file, and calls `read` after each piece. Rejects with RANGE_GONE, CORRUPT or IO_ERROR. */
@@ -207,6 +246,7 @@ export class PackFiles {
   async #delete(goes: (id: number) => boolean): Promise<void> {
     for (const id of [...this.#packs.keys()].filter(goes)) {
       this.#packs.delete(id);
+      await this.#open.close(this.#pathOf(id));
       await rm(this.#pathOf(id), { force: true });
     }
   }
@@ -254,12 +294,18 @@ export class PackFiles {
     }
   }
 
-  async #reading<T>(id: number, use: (file: FileHandle, size: number) => Promise<T>): Promise<T> {
+  #reading<T>(id: number, use: (file: FileHandle, size: number) => Promise<T>): Promise<T> {
+    return this.#notingDamage(id, async (size) => {
+      const file = await open(this.#pathOf(id), 'r');
+      return await use(file, size).finally(() => void file.close().catch(() => {}));
+    });
+  }
+
+  async #notingDamage<T>(id: number, read: (size: number) => Promise<T>): Promise<T> {
     const pack = this.#packs.get(id);
     if (pack === undefined) throw gone(id);
     try {
-      const file = await open(this.#pathOf(id), 'r');
-      return await use(file, pack.size).finally(() => void file.close().catch(() => {}));
+      return await read(pack.size);
     } catch (cause) {
       if (!this.#packs.has(id)) throw gone(id);
       if (!DAMAGE.includes(codeOf(cause))) throw cannotRead(this.#pathOf(id), cause);
@@ -280,16 +326,6 @@ export class PackFiles {
 /** Errors that a new copy of the file mends. */
 const DAMAGE: readonly unknown[] = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code;
-
-/** False if the file ends too early. */
-async function fill(file: FileHandle, bytes: Uint8Array, position: number): Promise<boolean> {
-  for (let done = 0; done < bytes.length; ) {
-    const { bytesRead } = await file.read(bytes, done, bytes.length - done, position + done);
-    if (bytesRead === 0) return false;
-    done += bytesRead;
-  }
-  return true;
-}
 
 const gone = (id: number): ScriptoriumError => new ScriptoriumError('RANGE_GONE', `this scribe has no pack ${id}`);
 const cutShort = (id: number): ScriptoriumError => new ScriptoriumError('CORRUPT', `pack ${id} is cut short`);

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { allEnded } from '../../base/all-ended.ts';
+import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { splitAddress } from '../../net/address.ts';

@@ -1,6 +1,6 @@
 /** Tunes a cluster that somebody else runs: the load is synthetic entries, and settings are changed only under a lease. */
 
-import { allEnded } from '../../base/all-ended.ts';
+import { allEnded } from '../../base/concurrency.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { overrideSettings } from '../../net/rpc/settings.ts';
 import { askEach, scribesAmong, workerIn } from '../../net/rpc/status-queries.ts';

@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { PackStore } from '../../../src/net/rpc/packs.ts';
+import { fitsTicket, type PackRange, RANGES } from '../../../src/wire/ticket.ts';
 
 export class MemoryPacks implements PackStore {
   readonly stored = new Map<number, Buffer>();
   calls = 0;
+  ticketsRead = 0;
   /** Awaited before each call, and also after a write. It may throw, or take its time. */
   disturb: (call: 'write' | 'read' | 'retain') => Promise<void> | void = () => {};
   #retain = (): void => {};
@@ -32,6 +34,17 @@ export class MemoryPacks implements PackStore {
     assert.ok(offset + length <= pack.length);
     return pack.subarray(offset, offset + length);
   }
+
+  async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array> {
+    assert.ok(fitsTicket(ranges));
+    return RANGES.encode(ranges);
+  }
+
+  /** The client's end of a ticket. */
+  readonly readRanges = (ticket: Uint8Array): Promise<Uint8Array[]> => {
+    this.ticketsRead++;
+    return Promise.all(RANGES.decode(ticket).map(({ pack, offset, length }) => this.read(pack, offset, length)));
+  };
 
   async retain({ index, through, live }: Parameters<PackStore['retain']>[0]): Promise<void> {
     this.calls++;

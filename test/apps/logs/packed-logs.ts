@@ -43,6 +43,7 @@ export class PackedLogs {
         this.packer.applied();
         return { index: this.index, result };
       },
+      readRanges: this.packs.readRanges,
       read: (query) => (query[0] === QUERY.read ? this.#pages.page(decodeRead(query), this.ask) : this.ask(query)),
     };
     this.logs = new NamedLogs(service as LogService);

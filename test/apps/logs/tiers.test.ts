@@ -384,3 +384,66 @@ describe('a read of a pack', () => {
     await assert.rejects(packs.read(1, 0, 1), retryable, 'only one reader waits for a store that has failed');
   });
 });
+
+describe('a reader with tickets', () => {
+  /** 65 records of 20 kB, of which the last five are not packed. */
+  async function written(context: TestContext) {
+    const world = new PackedLogs(context, 512 * 1024);
+    const log = world.logs.log('a');
+    const records: Written[] = [];
+    for (let index = 1; index <= 65; index++) {
+      records.push({ index, timestampMillis: world.now, text: `${index}`.padEnd(20_000, '-') });
+      await log.append(Buffer.from(records.at(-1)!.text));
+      await world.pass(index === 60 ? 3000 : 1);
+    }
+    return { world, log, records };
+  }
+
+  test('gets just the records that it wants, also of a fork and of a trimmed log', async (context) => {
+    const { world, log, records } = await written(context);
+    for (const from of [1, 2, 5, 30, 59, 60, 61])
+      for (const limit of [1, 4, 7, 33, 100])
+        assert.deepEqual(await readAll(log, { from, limit }), records.slice(from - 1, from - 1 + limit));
+    assert.deepEqual(await readAll(log, { since: records[6]!.timestampMillis }), records.slice(6));
+    const forked = world.logs.log(await fork(world, 'a', 10));
+    await forked.append(Buffer.from('own'));
+    await log.truncatePrefix(2);
+    const before = world.packs.ticketsRead;
+    assert.deepEqual(await readAll(forked), [
+      ...records.slice(0, 10),
+      { index: 11, timestampMillis: world.now, text: 'own' },
+    ]);
+    assert.deepEqual(await readAll(log), records.slice(2));
+    assert.ok(world.packs.ticketsRead >= before + 2);
+  });
+
+  test('is not sent to the scribes for a part of an extent', async (context) => {
+    const { world, log } = await written(context);
+    for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
+    assert.equal(world.packs.ticketsRead, 0);
+  });
+
+  test('asks the worker when the scribes fail, and the scribes again after a while', async (context) => {
+    const { world, log, records } = await written(context);
+    world.packs.disturb = () => {
+      world.packs.disturb = () => {};
+      throw new ScriptoriumError('FORBIDDEN', 'a fault');
+    };
+    assert.deepEqual(await readAll(log), records);
+    const tried = world.packs.ticketsRead;
+    assert.deepEqual([await readAll(log), world.packs.ticketsRead], [records, tried]);
+    await world.pass(2000);
+    assert.deepEqual(await readAll(log), records);
+    assert.ok(world.packs.ticketsRead > tried);
+  });
+
+  test('is told of a trim that has deleted the packs of its ticket', async (context) => {
+    const { world, log } = await written(context);
+    world.packs.disturb = (call) => (call === 'read' ? pause(5000) : undefined);
+    const refused = assert.rejects(readAll(log, { from: 1 }), { code: 'RANGE_GONE', message: /the first one is 61/ });
+    await world.pass(1);
+    await log.truncatePrefix(60);
+    await world.pass(12_000);
+    await refused;
+  });
+});

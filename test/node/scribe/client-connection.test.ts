@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { openClientConnection, type ScribeBackend } from '../../../src/node/scribe/client-connection.ts';
+import { TicketKeys } from '../../../src/node/scribe/packs/ticket-keys.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { decodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { livenessOf, PING } from '../../../src/wire/frame.ts';
@@ -31,6 +32,7 @@ function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
   return {
     desk: openClientConnection(link, {
       objects,
+      ranges: { keys: new TicketKeys({ now: () => 0 }), serve: () => assert.fail() },
       packs: { call: () => assert.fail(), close() {} },
       status: () => ({ is: 'well' }),
       measureDisk: async () => TIMES,

@@ -2,15 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { Quorums } from '../../../src/index.ts';
 import { awaitPassedOn, openPackStore } from '../../../src/net/rpc/packs.ts';
+import { ask, withPeers } from '../../../src/net/rpc/peers.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
+import { TicketKeys } from '../../../src/node/scribe/packs/ticket-keys.ts';
 import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { readSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
@@ -21,6 +25,7 @@ import { packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { PACK_BLOCK_BYTES } from '../../../src/wire/pack.ts';
+import { checkedBytesOf, macOf, type PackRange, RANGES, slotsOf, TICKET } from '../../../src/wire/ticket.ts';
 import { createRig } from '../../harness/cluster.ts';
 
 /** All clusters share one event loop, whose delays must not cost a leader its place. */
@@ -238,5 +243,139 @@ describe('packs on scribes', { concurrency: true }, () => {
     await start(0, pathOf('recovered/s0'));
     same(await on([0], clusterId).read(1, 0, SMALL.length - 1), SMALL.subarray(0, -1));
     await assert.rejects(on([0], clusterId).read(1, SMALL.length - 1, 1), { code: 'CORRUPT' });
+  });
+});
+
+/** Scribes with the packs 1 (LARGE) and 2 (SMALL), and a client that needs no worker. */
+async function startReader(context: TestContext) {
+  const scribes = await startScribes(context);
+  const { all, on, shows } = scribes;
+  const store = on(all);
+  await store.write(1, [LARGE]);
+  await store.write(2, [SMALL]);
+  await shows({ held: 2 });
+  const client = await Client.connect({ workers: [await scribes.rig.addressOf('nobody')] });
+  context.after(() => client.close());
+  const ticketFor = async (ranges: readonly PackRange[], from = store) => (await from.ticketFor(ranges))!;
+  const read = (ticket: Uint8Array) => client.readRanges(ticket, { deadlineMillis: 60_000 });
+  // On a busy machine, a link takes longer than a read waits for it.
+  for (const number of all) {
+    const ticket = await ticketFor([ALL_OF_SMALL], on([number]));
+    await until('a link', () => read(ticket).catch(() => undefined));
+  }
+  return { ...scribes, store, client, ticketFor, read };
+}
+
+const ALL_OF_SMALL = { pack: 2, offset: 0, length: SMALL.length };
+
+describe('tickets', { concurrency: true }, () => {
+  test('a client reads many ranges at once, with more tickets than a link takes, and while a scribe stops', async (context) => {
+    const { ticketFor, read, nodes } = await startReader(context);
+    const readAt = async (offset: number): Promise<void> => {
+      const ranges = [
+        { pack: 1, offset, length: 1 + (offset % 900_000) },
+        ALL_OF_SMALL,
+        { pack: 1, offset: LARGE.length - 1, length: 1 },
+        { pack: 2, offset: PACK_BLOCK_BYTES - 1, length: 2 },
+        { pack: 2, offset: PACK_BLOCK_BYTES, length: PACK_BLOCK_BYTES },
+      ];
+      const found = await read(await ticketFor(ranges));
+      for (const [position, { pack, offset, length }] of ranges.entries())
+        same(found[position]!, (pack === 1 ? LARGE : SMALL).subarray(offset, offset + length));
+    };
+    const reads = Array.from({ length: 120 }, (_, number) => readAt(number * 12_289));
+    await Promise.all([...reads, reads[20]!.then(() => nodes[0]!.stop())]);
+  });
+
+  test('a ticket is good for its own ranges and scribes only, and not after a restart', async (context) => {
+    const { ticketFor, read, on, nodes, start, contacts } = await startReader(context);
+    const range = { pack: 1, offset: 10, length: 10 };
+    const { scribes } = TICKET.decode(await ticketFor([range], on([0])));
+    for (const ranges of [
+      [{ ...range, pack: 2 }],
+      [{ ...range, offset: 11 }],
+      [{ ...range, length: 11 }],
+      [range, range],
+    ])
+      await assert.rejects(read(TICKET.encode({ ranges, scribes })), { code: 'FORBIDDEN', outcome: 'not-executed' });
+    const call = { kind: 'readRanges', ranges: [range], mac: scribes[0]!.mac } as const;
+    const askAt = (number: number) =>
+      withPeers(contacts, [nodes[number]!.address], undefined, ([scribe]) => scribe!.call(call));
+    assert.equal((await askAt(0)).kind, 'packRanges');
+    await assert.rejects(askAt(1), { code: 'FORBIDDEN' });
+    await nodes[0]!.stop();
+    await start(0);
+    await assert.rejects(askAt(0), { code: 'FORBIDDEN' });
+  });
+
+  test('wrong ranges are refused, and are no damage', async (context) => {
+    const { store, ticketFor, read, nodes } = await startReader(context);
+    for (const ranges of [[], [{ pack: 1, offset: 0, length: 0 }], [{ pack: 1, offset: 1, length: 3 * 2 ** 20 }]])
+      await assert.rejects(store.ticketFor(ranges), { code: 'TOO_LARGE' });
+    await assert.rejects(read(await ticketFor([{ ...ALL_OF_SMALL, offset: 1 }])), { code: 'CORRUPT' });
+    await assert.rejects(read(await ticketFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, pack: 3 }])), { code: 'RANGE_GONE' });
+    await assert.rejects(read(Buffer.from('no ticket')), { code: 'BAD_FRAME' });
+    for (const node of nodes) assert.equal(node.status().packs.damaged + node.status().packs.repaired, 0);
+  });
+
+  test('a damaged or removed copy is passed over, and repaired', async (context) => {
+    const { ticketFor, read, flip, fileOf, on, shows } = await startReader(context);
+    const ranges = [{ pack: 1, offset: 5, length: 100_000 }];
+    const tickets = await Promise.all([0, 1, 2].map((number) => ticketFor(ranges, on([number]))));
+    flip(0, 1, 3);
+    rmSync(fileOf(1, 1));
+    const scribes = tickets.flatMap((ticket) => TICKET.decode(ticket).scribes);
+    const reads = await Promise.allSettled([TICKET.encode({ ranges, scribes }), ...tickets].map(read));
+    assert.deepEqual(reads[0], { status: 'fulfilled', value: [LARGE.subarray(5, 100_005)] });
+    await shows({ repaired: 1, damaged: 0 }, [0, 1]);
+    for (const ticket of tickets) same((await read(ticket))[0]!, LARGE.subarray(5, 100_005));
+  });
+
+  test('a reply has nothing of an earlier one, and the client notices any change of what it uses', async (context) => {
+    const { ticketFor, read, contacts, on } = await startReader(context);
+    const ranges = [ALL_OF_SMALL];
+    await read(await ticketFor([{ ...ALL_OF_SMALL, pack: 1 }], on([0])));
+    const { address, mac } = TICKET.decode(await ticketFor(ranges, on([0]))).scribes[0]!;
+    const { bytes } = await withPeers(contacts, [address], undefined, ([scribe]) =>
+      ask(scribe!, { kind: 'readRanges', ranges, mac }, 'packRanges'),
+    );
+    const slot = slotsOf(ranges, bytes)[0]!;
+    same(slot.blocks, Buffer.concat([SMALL], 6 * PACK_BLOCK_BYTES));
+    for (const part of [slot.blocks, slot.blocks.subarray(SMALL.length - 1), slot.size.subarray(1), slot.sums]) {
+      part[0]! ^= 1;
+      assert.throws(() => checkedBytesOf(contacts.clusterId, slot), { code: 'CORRUPT' });
+      part[0]! ^= 1;
+    }
+    assert.throws(() => checkedBytesOf(contacts.clusterId, { ...slot, range: { ...ALL_OF_SMALL, pack: 1 } }), {
+      code: 'CORRUPT',
+    });
+    assert.throws(() => slotsOf(ranges, bytes.subarray(1)), { code: 'CORRUPT' });
+  });
+
+  test('a client that reaches no scribe waits for a link only once', async (context) => {
+    const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+    await once(silent, 'listening');
+    context.after(() => void silent.close());
+    const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+    await using client = await Client.connect({ workers: [address] });
+    const ticket = TICKET.encode({ ranges: [ALL_OF_SMALL], scribes: [{ address, mac: new Uint8Array(32) }] });
+    await assert.rejects(client.readRanges(ticket, { deadlineMillis: 60_000 }), { code: 'UNREACHABLE' });
+    await assert.rejects(Promise.race([client.readRanges(ticket), new Promise(setImmediate)]), { code: 'UNREACHABLE' });
+  });
+
+  test('a key is accepted for 30 to 60 s after it was given out', () => {
+    let now = 0;
+    const keys = new TicketKeys({ now: () => now });
+    const signAt = (millis: number): Uint8Array => {
+      now = millis;
+      return macOf(keys.current(), RANGES.encode([ALL_OF_SMALL]));
+    };
+    const [first, late, second] = [signAt(0), signAt(29_999), signAt(30_000), signAt(59_999)];
+    for (const mac of [first, late, second]) keys.check([ALL_OF_SMALL], mac);
+    now = 60_000;
+    assert.throws(() => keys.check([ALL_OF_SMALL], first), { code: 'FORBIDDEN' });
+    keys.check([ALL_OF_SMALL], second);
+    now = 90_000;
+    assert.throws(() => keys.check([ALL_OF_SMALL], second), { code: 'FORBIDDEN' });
   });
 });

@@ -10,6 +10,7 @@ import {
   type Page,
 } from '../format/queries.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
+import type { PageFetcher } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
 const MAX_WAITING_READS = 128;
@@ -56,6 +57,7 @@ export async function* recordsUntil<Item>(
 
 export async function* pagesOfLog(
   reads: LongPolls,
+  pages: PageFetcher,
   position: Position,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogRecord[], void> {
@@ -66,8 +68,11 @@ export async function* pagesOfLog(
     isIdle: (page) =>
       page.end === position.from && page.id === position.id && !page.isClosed && position.gapBefore(page) === null,
   };
+  const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
+  const after = (page: Page): Promise<Page> =>
+    page.end < page.nextIndex ? fetchPage(position.query()) : reads.next(poll, signal);
   // The first read does not wait: until it has fixed the log's id and the first index, a gap could not be seen.
-  for (let page = await pageAt(reads, position, signal); ; page = await reads.next(poll, signal)) {
+  for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);
     yield page.records;
     if (page.isClosed && page.end === page.nextIndex) return;

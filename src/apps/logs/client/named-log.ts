@@ -5,11 +5,12 @@ import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError 
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
-import { decodePage, encodeRead, LOG_STATUS, type LogRecord, type LogStatus, STATUS_QUERY } from '../format/queries.ts';
+import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
+import type { FetchPage, PageFetcher } from './page-fetcher.ts';
 import { MAX_LIMIT, Position } from './position.ts';
 import type { Sender } from './sender.ts';
 
@@ -70,6 +71,7 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
 export interface Access {
   readonly sender: Sender;
   readonly follows: LongPolls;
+  readonly pages: PageFetcher;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
@@ -226,7 +228,7 @@ export class NamedLog {
   }
 
   /**
-   * Yields records in order, up to the one that was last when the first answer came. Asks for about 1 MiB at a time,
+   * Yields records in order, up to the one that was last when the first answer came. Asks for 1 to 4 MiB at a time,
    * one answer ahead in a long read, and each answer is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
@@ -234,8 +236,8 @@ export class NamedLog {
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
     checkReadOptions(options);
-    const read = (query: Uint8Array): Promise<Uint8Array> => this.#access.read(query);
-    for await (const records of pagesUpToEnd(read, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
+    const fetchPage = this.#access.pages.forReader(this.#access.read);
+    for await (const records of pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
       for (const record of records) yield record;
   }
 
@@ -249,7 +251,9 @@ export class NamedLog {
   async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
     checkFollowOptions(options);
     const position = positionIn(this.name, options);
-    yield* recordsUntil(options.signal, (signal) => pagesOfLog(this.#access.follows, position, signal));
+    yield* recordsUntil(options.signal, (signal) =>
+      pagesOfLog(this.#access.follows, this.#access.pages, position, signal),
+    );
   }
 }
 
@@ -268,17 +272,17 @@ const badOption = (message: string): ScriptoriumError => new ScriptoriumError('B
  * a page at a time. Whoever has wanted a second page is fetched the next while it uses one.
  */
 async function* pagesUpToEnd(
-  read: (query: Uint8Array) => Promise<Uint8Array>,
+  fetchPage: FetchPage,
   position: Position,
   limit: number,
 ): AsyncGenerator<readonly LogRecord[], void> {
   let left = limit;
   let end = Number.POSITIVE_INFINITY;
   const hasMore = (): boolean => left > 0 && position.from < end;
-  const ask = (): Promise<Uint8Array> => read(encodeRead(position.query(0, left)));
-  let ahead: Promise<Uint8Array | null> | null = null;
+  const ask = (): Promise<Page> => fetchPage(position.query(0, left));
+  let ahead: Promise<Page | null> | null = null;
   for (let pages = 1; hasMore(); pages++) {
-    const page = decodePage((await ahead) ?? (await ask()));
+    const page = (await ahead) ?? (await ask());
     position.pass(page);
     left -= page.records.length;
     end = Math.min(end, page.nextIndex);

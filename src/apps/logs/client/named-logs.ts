@@ -6,6 +6,7 @@ import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
 import { type Access, NamedLog } from './named-log.ts';
+import { PageFetcher } from './page-fetcher.ts';
 import {
   checkPrefixFollowOptions,
   type NamedRecord,
@@ -50,6 +51,7 @@ export class NamedLogs {
     this.#access = {
       sender: new Sender(service, options),
       follows: pollsOfLogs(service, options.deadlineMillis),
+      pages: new PageFetcher(service, options),
       read,
     };
   }

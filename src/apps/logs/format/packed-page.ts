@@ -1,13 +1,16 @@
 /**
- * What the state machine answers to a read that begins in a pack. It never leaves the worker. Eight bytes 0xff, which no
+ * What the state machine answers to a read that begins in a pack. Eight bytes 0xff, which no
  * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
- * may reach it.
+ * may reach it. A client that takes tickets gets the same, with these in front of the extents.
  */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+import { ByteReader, ByteWriter, codec, ScriptoriumError } from '../../../service.ts';
+import { lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
 /** A page ends with the record that reaches this size at the latest, so it has less than 3 MiB. */
 export const PAGE_BYTES = 1024 * 1024;
+/** A quick reader asks for tickets to so much at a time. */
+export const MAX_TICKETED_BYTES = 4 * PAGE_BYTES;
 const MARK = new Uint8Array(8).fill(0xff);
 
 export interface PackedPage {
@@ -26,9 +29,38 @@ export function encodePackedPage(extents: readonly Extent[], head: Uint8Array, t
   return Buffer.concat([writer.written(), head, ...tail]);
 }
 
+export const namesExtents = (answer: Uint8Array): boolean => answer[MARK.length - 1] === 0xff;
+
 /** Returns null if the answer is a page already. */
 export function decodePackedPage(answer: Uint8Array): PackedPage | null {
-  if (answer[MARK.length - 1] !== 0xff) return null;
+  if (!namesExtents(answer)) return null;
   const reader = new ByteReader(answer, MARK.length);
   return { extents: EXTENTS.read(reader), head: reader.raw(reader.u32()), tail: reader.rest() };
+}
+
+const { bytes, list, rest, struct, u8, u32 } = codec;
+
+/** The ranges of the tickets, one after the other, are the extents. */
+const TICKETED_PAGE = struct({ tickets: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
+export type TicketedPage = codec.ValueOf<typeof TICKETED_PAGE>;
+
+export function encodeTicketedPage(page: TicketedPage): Uint8Array {
+  const writer = new ByteWriter(1024 + page.tail.length);
+  writer.raw(MARK);
+  TICKETED_PAGE.write(writer, page);
+  return writer.written();
+}
+
+/** Returns null if a worker's answer is a page already. */
+export const decodeTicketedPage = (answer: Uint8Array): TicketedPage | null =>
+  namesExtents(answer) ? TICKETED_PAGE.decode(answer.subarray(MARK.length)) : null;
+
+/** The `count` records of an extent, out of its bytes. Throws CORRUPT if these are not what the state machine noted. */
+export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
+  const length = lengthOf(bytes, extent.count);
+  if (length !== null && recordTime(bytes, 0) === extent.oldestMillis) return bytes.subarray(0, length);
+  throw new ScriptoriumError(
+    'CORRUPT',
+    `pack ${extent.pack} has other records at byte ${extent.offset} than it should`,
+  );
 }

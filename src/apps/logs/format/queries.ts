@@ -3,8 +3,9 @@
  * since they are the frequent ones:
  *
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
- *     u32 milliseconds to wait. Answer: u64 id of the log, u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as
- *     records.ts keeps them.
+ *     u32 milliseconds to wait, and from a reader that takes tickets, u32 bytes that it wants them for. Answer: u64 id of the log,
+ *     u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as records.ts keeps
+ *     them; or tickets, as in packed-page.ts.
  */
 
 import { ByteReader, ByteWriter, codec } from '../../../service.ts';
@@ -23,6 +24,8 @@ export interface ReadQuery {
   readonly limit: number;
   /** How long a worker may wait until the page has a record. */
   readonly waitMillis: number;
+  /** The worker may answer with tickets for about so many bytes. Absent if it must send the records itself. */
+  readonly ticketBytes?: number;
 }
 
 /** What `read` and `follow` yield. */
@@ -60,7 +63,7 @@ export interface LogStatus {
   readonly cursors: ReadonlyMap<string, number>;
 }
 
-export function encodeRead({ log, from, sinceMillis, limit, waitMillis }: ReadQuery): Uint8Array {
+export function encodeRead({ log, from, sinceMillis, limit, waitMillis, ticketBytes }: ReadQuery): Uint8Array {
   const writer = new ByteWriter(256);
   writer.u8(QUERY.read);
   writer.ascii(log);
@@ -68,13 +71,15 @@ export function encodeRead({ log, from, sinceMillis, limit, waitMillis }: ReadQu
   writer.u64(sinceMillis);
   writer.u32(limit);
   writer.u32(waitMillis);
+  if (ticketBytes !== undefined) writer.u32(ticketBytes);
   return writer.written();
 }
 
 export function decodeRead(query: Uint8Array): ReadQuery {
   const reader = new ByteReader(query, 1);
   const [log, from, sinceMillis] = [reader.ascii(NAME), reader.u64(), reader.u64()];
-  return { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
+  const read = { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
+  return reader.isAtEnd ? read : { ...read, ticketBytes: reader.u32() };
 }
 
 /** A page without its records. `start`: the index of the first one. */
@@ -90,13 +95,19 @@ function readPageHead(reader: ByteReader): PageHead {
 export function decodePage(answer: Uint8Array): Page {
   const reader = new ByteReader(answer);
   const { id, isClosed, firstIndex, nextIndex, start } = readPageHead(reader);
+  const records = decodeRecords(start, [reader.rest()]);
+  return { id, isClosed, firstIndex, nextIndex, records, end: start + records.length };
+}
+
+/** The records in `runs`, which follow each other, as views. */
+export function decodeRecords(firstIndex: number, runs: readonly Uint8Array[]): LogRecord[] {
   const records: LogRecord[] = [];
-  let end = start;
-  while (reader.offset < answer.length) {
-    const length = reader.u32();
-    records.push({ index: end++, timestampMillis: reader.u64(), bytes: reader.raw(length) });
-  }
-  return { id, isClosed, firstIndex, nextIndex, records, end };
+  for (const run of runs)
+    for (const reader = new ByteReader(run); !reader.isAtEnd; ) {
+      const length = reader.u32();
+      records.push({ index: firstIndex + records.length, timestampMillis: reader.u64(), bytes: reader.raw(length) });
+    }
+  return records;
 }
 
 export const STATUS_QUERY = tagged(QUERY.status, NAME_FIELD);

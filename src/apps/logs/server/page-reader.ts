@@ -7,12 +7,12 @@ import {
   type PackStore,
   ScriptoriumError,
 } from '../../../service.ts';
-import { decodePackedPage, PAGE_BYTES, type PackedPage } from '../format/packed-page.ts';
+import { decodePackedPage, namesExtents, PAGE_BYTES, type PackedPage, recordsOf } from '../format/packed-page.ts';
 import { encodeRead, type ReadQuery } from '../format/queries.ts';
 import { recordAfter, recordTime } from '../format/records.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
-import { recordsOf } from './tiers/load-extents.ts';
+import { ticketedPage } from './ticketed-page.ts';
 
 /** Pages that are being put together from packs. Further readers wait, and hold nothing meanwhile. */
 const MAX_PACKED_READS = 16;
@@ -20,20 +20,25 @@ const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
 
 export class PageReader {
+  readonly #packs: PackStore;
   readonly #cache: PackCache;
   readonly #barrier: LogHost['barrier'];
   readonly #waiting: (() => void)[] = [];
   #reading = 0;
 
   constructor(packs: PackStore, barrier: LogHost['barrier']) {
+    this.#packs = packs;
     this.#cache = new PackCache(packs);
     this.#barrier = barrier;
   }
 
-  /** Resolves with an encoded `Page`, at once even if it is empty. `ask` puts the questions to the state machine. */
+  /** Resolves with an encoded `Page` or `TicketedPage`, at once even if it is empty. `ask` puts the questions to the state machine. */
   async page(query: ReadQuery, ask: Ask): Promise<Uint8Array> {
     let answer: Uint8Array | null = await ask(encodeRead(query));
-    if (decodePackedPage(answer) === null) return answer;
+    if (!namesExtents(answer)) return answer;
+    const ticketed =
+      query.ticketBytes === undefined ? null : await ticketedPage(this.#packs, decodePackedPage(answer)!, query);
+    if (ticketed !== null) return ticketed;
     if (this.#reading < MAX_PACKED_READS) this.#reading++;
     else {
       answer = null;

@@ -11,6 +11,7 @@ import {
   systemClock,
 } from '../../../service.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
+import { namesExtents } from '../format/packed-page.ts';
 import {
   CHANGES_QUERY,
   decodeCatalog,
@@ -166,6 +167,7 @@ class WaitingPages {
         return await this.#page(query);
       },
       isFinal: (page) => {
+        if (namesExtents(page)) return true;
         const head = decodePageHead(page);
         firstId ??= head.id;
         return head.id !== firstId || isWorthSending(head, query);
@@ -183,8 +185,8 @@ class WaitingPages {
   }
 
   #page(query: ReadQuery): Promise<Uint8Array> {
-    const { log, from, sinceMillis, limit } = query;
-    const place = `${from} ${sinceMillis} ${limit}`;
+    const { log, from, sinceMillis, limit, ticketBytes } = query;
+    const place = `${from} ${sinceMillis} ${limit} ${ticketBytes}`;
     const pages = this.#underWay.get(log) ?? new Map<string, Promise<Uint8Array>>();
     const shared = pages.get(place);
     if (shared !== undefined) return shared;

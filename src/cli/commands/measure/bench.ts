@@ -3,7 +3,7 @@
 import { access, constants, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import { allEnded } from '../../../base/all-ended.ts';
+import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';

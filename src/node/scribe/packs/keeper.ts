@@ -182,6 +182,7 @@ export class PackKeeper {
     this.#isStopped = true;
     this.#cancelRetry();
     await Promise.allSettled([this.#pruning, ...this.#arriving.values()]);
+    await this.files.close();
   }
 
   async #store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {

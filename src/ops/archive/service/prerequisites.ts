@@ -1,6 +1,6 @@
 /** Uploads the packs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
 
-import { allEnded } from '../../../base/all-ended.ts';
+import { allEnded } from '../../../base/concurrency.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';

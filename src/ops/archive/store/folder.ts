@@ -2,11 +2,11 @@
 
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { Semaphore } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
 import { syncFolder } from '../../../storage/packs/new-file.ts';
 import { FileWriter } from './file-writer.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
-import { FolderSemaphore } from './semaphore.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
 const PAGE_KEYS = 256;
@@ -93,7 +93,7 @@ export class FolderStore implements Store {
 
   #run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
     return this.#requests.run(verb, key, signal, (deadline) =>
-      FolderSemaphore.of(this.url).run(deadline.signal, () => work(deadline)),
+      semaphoreOf(this.url).run(1, () => work(deadline), deadline.signal),
     );
   }
 
@@ -114,4 +114,17 @@ export class FolderStore implements Store {
 function nullIfMissing(error: NodeJS.ErrnoException): null {
   if (error.code === 'ENOENT') return null;
   throw error;
+}
+
+/**
+ * A call to a share that hangs cannot be cancelled, and keeps one of the four threads with which Node.js also looks up names.
+ * Without a limit, a few retries would take them all.
+ */
+const MAX_CALLS = 2;
+const semaphores = new Map<string, Semaphore>();
+
+/** Shared by all stores of a folder, since closing one does not free its threads. */
+function semaphoreOf(folder: string): Semaphore {
+  if (!semaphores.has(folder)) semaphores.set(folder, new Semaphore(MAX_CALLS));
+  return semaphores.get(folder)!;
 }

@@ -2,7 +2,7 @@
  * Applies a fault on a host so that it ends without the controller. Its undo is stored in a script, and a watchdog that runs
  * this script is started, before anything is harmed. A lock on the script keeps the undo from overtaking the fault.
  */
-import { allEnded } from '../../../base/all-ended.ts';
+import { allEnded } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
 import { isOthers } from '../../fleet/probe.ts';

@@ -2,7 +2,7 @@
 
 import { isIPv6 } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { allEnded } from '../../../base/all-ended.ts';
+import { allEnded } from '../../../base/concurrency.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
 import type { Fleet, Server } from '../../fleet/fleet.ts';

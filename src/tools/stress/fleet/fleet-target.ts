@@ -1,6 +1,6 @@
 /** A fleet that is harmed once in each phase. Nothing is done to it before it is known to be whole, and to hold nobody's data. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { allEnded } from '../../../base/all-ended.ts';
+import { allEnded } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { scribeStatus, workerStatus } from '../../../net/rpc/status-queries.ts';
 import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';

@@ -1,5 +1,5 @@
 /** The files of all simulated machines, apart from journals and packs: modules, backups, notes of scribes. No crash harms them. */
-import { readFileSync } from 'node:fs';
+import { constants, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
 import { folderCalls } from './folder.ts';
@@ -51,7 +51,7 @@ export class Files {
         return Reflect.get(disk === undefined ? calls : folderCalls(owner, disk), name)(path, ...rest);
       };
     const routed = ['mkdir', 'readdir', 'stat', 'readFile', 'rm', 'rename', 'open'];
-    return { ...calls, ...Object.fromEntries(routed.map((name) => [name, route(name)])) };
+    return { constants, ...calls, ...Object.fromEntries(routed.map((name) => [name, route(name)])) };
   }
 
   #plainCalls(owner: Process): object {

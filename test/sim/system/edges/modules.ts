@@ -22,6 +22,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       loadBinary: () => ({
         ...journalsOf(owner),
         crc32c,
+        offsetInPage: () => 0,
         releaseFreedMemory() {},
         bootMillis: () => world.schedule.now,
       }),
@@ -48,7 +49,12 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
-    'node:crypto': () => ({ createHash: crypto.createHash, randomBytes }),
+    'node:crypto': () => ({
+      createHash: crypto.createHash,
+      createHmac: crypto.createHmac,
+      timingSafeEqual: crypto.timingSafeEqual,
+      randomBytes,
+    }),
     'node:fs': () => world.files.syncCalls(owner),
     'node:fs/promises': () => world.files.asyncCalls(owner),
     'node:net': () => ({ isIP: real('node:net').isIP, isIPv4: real('node:net').isIPv4 }),

@@ -1,6 +1,6 @@
 /** Reads many extents with few calls. Packs are sorted by log, so those of neighbouring logs lie side by side. */
-import { PACK_BLOCK_BYTES, type PackStore, ScriptoriumError } from '../../../../service.ts';
-import { lengthOf, recordTime } from '../../format/records.ts';
+import { PACK_BLOCK_BYTES, type PackStore } from '../../../../service.ts';
+import { recordsOf } from '../../format/packed-page.ts';
 import type { Extent } from '../../format/tiers.ts';
 
 const MAX_GAP_BYTES = 2 * PACK_BLOCK_BYTES;
@@ -12,16 +12,6 @@ interface Span {
   readonly start: number;
   end: number;
   readonly extents: Extent[];
-}
-
-/** The `count` records of an extent, out of its bytes. Throws CORRUPT if these are not what the state machine noted. */
-export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
-  const length = lengthOf(bytes, extent.count);
-  if (length !== null && recordTime(bytes, 0) === extent.oldestMillis) return bytes.subarray(0, length);
-  throw new ScriptoriumError(
-    'CORRUPT',
-    `pack ${extent.pack} has other records at byte ${extent.offset} than it should`,
-  );
 }
 
 /** Calls `take` for each extent that can be read, with a view of a larger buffer. Resolves with the first error, if any. */

@@ -1,5 +1,11 @@
 /** Reads a pack where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
-import { type ColdTier, isScriptoriumError, type PackStore, ScriptoriumError } from '../../../../service.ts';
+import {
+  type ColdTier,
+  isScriptoriumError,
+  type PackRange,
+  type PackStore,
+  ScriptoriumError,
+} from '../../../../service.ts';
 
 export class TieredPacks implements PackStore {
   readonly write: PackStore['write'];
@@ -40,6 +46,12 @@ export class TieredPacks implements PackStore {
         Promise.reject(hasCode(error, 'RANGE_GONE') ? other : error),
       );
     }
+  }
+
+  /** Clients do not read the archive. */
+  async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array | null> {
+    const coldThrough = this.#cold()?.through ?? 0;
+    return ranges.some(({ pack }) => pack <= coldThrough) ? null : await this.#scribes.ticketFor(ranges);
   }
 
   /** While the archive fails, one read at a time waits for it. More would take the turns of those who read from the scribes. */

@@ -1,0 +1,52 @@
+/** Decides whether a reader is sent to the scribes for a page, and for which extents. */
+import { PACK_BLOCK_BYTES, type PackRange, type PackStore } from '../../../service.ts';
+import { encodeTicketedPage, PAGE_BYTES, type PackedPage } from '../format/packed-page.ts';
+import { decodePageHead, type ReadQuery } from '../format/queries.ts';
+import type { Extent } from '../format/tiers.ts';
+
+/** Scribes send whole blocks. With extents below this size on average, a client would get mostly what it does not want. */
+const MIN_MEAN_BYTES = PACK_BLOCK_BYTES;
+
+/** Null if the worker is to deliver the records itself. */
+export async function ticketedPage(packs: PackStore, page: PackedPage, query: ReadQuery): Promise<Uint8Array | null> {
+  const extents = wantedOf(page, query);
+  const bytes = extents.reduce((sum, extent) => sum + extent.bytes, 0);
+  if (extents.length === 0 || bytes < MIN_MEAN_BYTES * extents.length) return null;
+  const tickets = await Promise.all(requestsFor(extents).map((ranges) => packs.ticketFor(ranges)));
+  if (!tickets.every((ticket) => ticket !== null)) return null;
+  const tail = extents.length === page.extents.length ? page.tail : new Uint8Array(0);
+  return encodeTicketedPage({ tickets, extents, head: page.head, tail });
+}
+
+/** The extents that the reader wants up to their end. Only the worker searches one for a time, or cuts a few records out. */
+function wantedOf(
+  { extents, head }: PackedPage,
+  { limit, sinceMillis, ticketBytes = 0 }: ReadQuery,
+): readonly Extent[] {
+  if (sinceMillis > 0) return [];
+  const end = decodePageHead(head).start + limit;
+  const wanted: Extent[] = [];
+  let bytes = 0;
+  for (const extent of extents) {
+    if (bytes >= ticketBytes || extent.firstIndex + extent.count > end || extent.count > limit) break;
+    wanted.push(extent);
+    bytes += extent.bytes;
+  }
+  return wanted;
+}
+
+/** Each has one extent, or a page's bytes at most. So several scribes share the work, and none holds up its log for long. */
+function requestsFor(extents: readonly Extent[]): PackRange[][] {
+  const requests: PackRange[][] = [];
+  let bytes = Number.POSITIVE_INFINITY;
+  for (const { pack, offset, bytes: length } of extents) {
+    const inBlocks = length + 2 * PACK_BLOCK_BYTES;
+    if (bytes + inBlocks > PAGE_BYTES) {
+      requests.push([]);
+      bytes = 0;
+    }
+    requests.at(-1)!.push({ pack, offset, length });
+    bytes += inBlocks;
+  }
+  return requests;
+}

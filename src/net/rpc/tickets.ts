@@ -1,0 +1,163 @@
+/**
+ * Both ends of a ticket (wire/ticket.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
+ * ticket is only a shortcut. Neither may wait long for a scribe that it cannot reach, since a worker can deliver the same bytes.
+ */
+import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import { Semaphore } from '../../base/concurrency.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { PACK_BLOCK_BYTES } from '../../wire/pack.ts';
+import {
+  blocksTouchedBy,
+  checkedBytesOf,
+  fitsTicket,
+  MAX_TICKET_BLOCKS,
+  macOf,
+  type PackRange,
+  RANGES,
+  slotsOf,
+  TICKET,
+} from '../../wire/ticket.ts';
+import type { Access } from '../security.ts';
+import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
+
+/** A scribe's key is asked for again after the first time, and used until the second. The scribe takes it for at least 30 s. */
+const KEY_MILLIS = { renewed: 5000, used: 15_000 };
+
+export class TicketIssuer {
+  readonly #keys = new WeakMap<Peer, { readonly key: Uint8Array; readonly askedAt: number }>();
+  #renewal: Promise<unknown> = Promise.resolve();
+  #renewAt = 0;
+
+  /** Null if none of the scribes tells its key. Rejects with TOO_LARGE. */
+  async issue(scribes: readonly Peer[], ranges: readonly PackRange[]): Promise<Uint8Array | null> {
+    if (!fitsTicket(ranges))
+      throw new ScriptoriumError(
+        'TOO_LARGE',
+        `a ticket is for 1 to ${MAX_TICKET_BLOCKS} blocks, and no range is empty; split the ranges`,
+      );
+    if (systemClock.now() >= this.#renewAt) this.#renew(scribes);
+    return this.#sign(scribes, ranges) ?? (await this.#renewal.then(() => this.#sign(scribes, ranges)));
+  }
+
+  #renew(scribes: readonly Peer[]): void {
+    const askedAt = systemClock.now();
+    this.#renewAt = askedAt + KEY_MILLIS.renewed;
+    this.#renewal = askQuorum(scribes, 1, async (scribe) => {
+      this.#keys.set(scribe, { key: (await ask(scribe, { kind: 'askTicketKey' }, 'ticketKey')).key, askedAt });
+    });
+  }
+
+  #sign(all: readonly Peer[], ranges: readonly PackRange[]): Uint8Array | null {
+    const encoded = RANGES.encode(ranges);
+    const oldest = systemClock.now() - KEY_MILLIS.used;
+    const scribes = all.flatMap((scribe) => {
+      const known = this.#keys.get(scribe);
+      return known === undefined || known.askedAt < oldest
+        ? []
+        : { address: scribe.address, mac: macOf(known.key, encoded) };
+    });
+    return scribes.length === 0 ? null : TICKET.encode({ ranges, scribes });
+  }
+}
+
+/** Reads under way are kept below what one scribe takes on one link. A small one counts as MIN_READ_BLOCKS. */
+const MAX_READING_BLOCKS = 384;
+const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
+
+/** Bounds the reads of packs that one caller has under way. */
+export class ReadWindow {
+  readonly #blocks = new Semaphore(MAX_READING_BLOCKS);
+
+  run<T>(blocks: number, read: () => Promise<T>): Promise<T> {
+    return this.#blocks.run(Math.max(MIN_READ_BLOCKS, blocks), read);
+  }
+}
+
+/** The first link is waited for this long. If it fails to come, later reads do not wait at all. */
+const FIRST_LINK_MILLIS = 500;
+const REDIAL_MILLIS = 10_000;
+/** A scribe has room for a limited number of clients, so links are given back after one to two times this without a read. */
+const IDLE_MILLIS = 15_000;
+
+export class TicketReader {
+  readonly #access: Access;
+  readonly #peers: Peers;
+  readonly #window = new ReadWindow();
+  readonly #dialledAt = new WeakMap<Peer, number>();
+  #firstLink = Promise.resolve();
+  #isCutOff = false;
+  #reading = 0;
+  #hasRead = false;
+  #cancelIdle: (() => void) | null = null;
+
+  constructor(access: Access) {
+    this.#access = access;
+    this.#peers = new Peers(access);
+  }
+
+  /** Resolves with the checked bytes of each range. `isWanted` is asked when the turn of this read has come. */
+  async read(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array[]> {
+    const { ranges, scribes } = TICKET.decode(ticket);
+    const macs = new Map(scribes.map(({ address, mac }) => [address, mac]));
+    const peers = this.#peers.at([...macs.keys()]);
+    const readFrom = async (scribe: Peer): Promise<Uint8Array[]> => {
+      const { bytes } = await ask(scribe, { kind: 'readRanges', ranges, mac: macs.get(scribe.address)! }, 'packRanges');
+      return slotsOf(ranges, bytes).map((slot) => checkedBytesOf(this.#access.clusterId, slot));
+    };
+    this.#reading++;
+    this.#closeWhenIdle();
+    try {
+      await this.#reach(peers);
+      return await this.#window.run(blocksTouchedBy(ranges), async () =>
+        isWanted() ? await askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, progressOf) : [],
+      );
+    } finally {
+      this.#reading--;
+      this.#hasRead = true;
+    }
+  }
+
+  close(): void {
+    this.#cancelIdle?.();
+    this.#peers.close();
+  }
+
+  async #reach(scribes: readonly Peer[]): Promise<void> {
+    const now = systemClock.now();
+    const due = scribes.filter(
+      (scribe) => !scribe.hasLink && now - (this.#dialledAt.get(scribe) ?? -Infinity) >= REDIAL_MILLIS,
+    );
+    for (const scribe of due) this.#dialledAt.set(scribe, now);
+    if (due.length > 0) this.#firstLink = firstLinkTo(due);
+    if (!this.#isCutOff && !scribes.some(isOpen)) await this.#firstLink;
+    this.#isCutOff = !scribes.some(isOpen);
+    if (this.#isCutOff)
+      throw new ScriptoriumError('UNREACHABLE', 'this client reaches no scribe; read through a worker');
+  }
+
+  #closeWhenIdle(): void {
+    this.#cancelIdle ??= idleClock.setTimer(IDLE_MILLIS, () => {
+      this.#cancelIdle = null;
+      if (this.#reading > 0 || this.#hasRead) this.#closeWhenIdle();
+      else this.#peers.keepOnly([]);
+      this.#hasRead = false;
+    });
+  }
+}
+
+const isOpen = (scribe: Peer): boolean => scribe.isOpen;
+
+/** In blocks, because a scribe whose disk hangs still answers pings. */
+const progressOf = ({ received }: Peer): number => Math.floor(received / PACK_BLOCK_BYTES);
+
+/** Dials all. Resolves when one is open, when all have failed, or after FIRST_LINK_MILLIS. */
+function firstLinkTo(scribes: readonly Peer[]): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel();
+      resolve();
+    };
+    const cancel = setStallAwareTimeout(systemClock, FIRST_LINK_MILLIS, resolve);
+    Promise.any(scribes.map((scribe) => scribe.open())).then(end, end);
+  });
+}
