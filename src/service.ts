@@ -38,11 +38,13 @@ export {
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
 export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/pack.ts';
+export { MAX_PLAN_BYTES, PackPlan } from './wire/pack-plan.ts';
 export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
 export type { PackRange } from './wire/ticket.ts';
 
 // Bytes
 
+export { BufferPool } from './base/buffer-pool.ts';
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
 export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';
 export * as codec from './wire/codec.ts';

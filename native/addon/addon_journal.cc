@@ -10,6 +10,15 @@ namespace {
 constexpr uint64_t kDefaultScrubBytesPerSecond = 4 << 20;
 
 // Leaves a number as it is if `given` does not name it.
+// The start of `offered` if that is large enough, and otherwise new memory.
+Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t bytes) {
+  if (!offered.IsTypedArray() || offered.As<Napi::TypedArray>().ByteLength() < bytes) {
+    return Napi::Uint8Array::New(env, bytes);
+  }
+  const auto memory = offered.As<Napi::TypedArray>();
+  return Napi::Uint8Array::New(env, bytes, memory.ArrayBuffer(), memory.ByteOffset());
+}
+
 Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint32_t* blocks_in_flight) {
   uint64_t bytes = *max_block_bytes;
   uint64_t blocks = *blocks_in_flight;
@@ -399,7 +408,7 @@ Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   if (!max_bytes.ok()) return Throw(env, max_bytes.status());
   Result<ReadPlan> plan = journal_->PlanRead(sublog.value(), from.value(), max_bytes.value());
   if (!plan.ok()) return Rejected(env, plan.status());
-  Napi::Uint8Array bytes = Napi::Uint8Array::New(env, plan.value().bytes);
+  Napi::Uint8Array bytes = MemoryFor(env, info[3], plan.value().bytes);
   // The allocation fails while the JavaScript thread is being terminated. Nobody waits for the result then.
   if (bytes.IsEmpty()) return env.Undefined();
   if (journal_->ReadRecent(plan.value(), bytes.Data())) {

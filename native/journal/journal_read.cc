@@ -10,7 +10,7 @@ namespace {
 // Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
 constexpr uint32_t kJoinGapBytes = 64 << 10;
 constexpr uint32_t kMaxSpanBytes = 4 << 20;
-constexpr uint32_t kKeptBufferBytes = 512 << 10;
+constexpr uint32_t kKeptBufferBytes = 2 << 20;
 
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
   Result<BatchHeader> batch = ParseBatch(bytes);

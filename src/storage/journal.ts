@@ -168,9 +168,10 @@ export class Journal {
   /**
    * Reads whole batches in order. The first batch holds `fromIndex`. More batches follow if they fit in `maxBytes`.
    * Returns only durable, verified batches. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT (R29) or IO_ERROR.
+   * The result is a view of `memory` if it fits there.
    */
-  read(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return promising(() => this.#native.read(sublog, fromIndex, maxBytes));
+  read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return promising(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
   }
 
   /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */

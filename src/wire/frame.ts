@@ -95,6 +95,7 @@ export const FRAME_TYPES = {
   ticketKey: 100,
   readRanges: 101,
   packRanges: 102,
+  assemblePack: 103,
 } as const;
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));

@@ -95,6 +95,8 @@ const PIECE_BLOCKS = u32.refuse('a piece beyond its limits', (blocks) => blocks 
 export const PACK_CALLS = {
   /** The pieces of a pack come in order on one link. The last one is answered when the pack is durable. */
   writePack: struct({ pack: u64, piece: rest }),
+  /** Answered when the pack is durable. */
+  assemblePack: struct({ pack: u64, plan: rest }),
   readPack: struct({ pack: u64, block: u32, blocks: PIECE_BLOCKS }),
   retainPacks: struct({ catalog: PACK_CATALOG }),
   archived: struct({ report: ARCHIVE_REPORT }),

@@ -91,12 +91,17 @@ function sumOf(salt: number, first: number, data: Uint8Array, block: number): nu
   return (crc32c(data, start, Math.min(data.length, start + PACK_BLOCK_BYTES)) ^ salt ^ (first + block)) >>> 0;
 }
 
-/** A piece whose `sums` and `data` are still to be filled in. It ends with the pack. `headroom` bytes in front of it are free. */
-export function blankPiece(size: number, first: number, blocks: number, headroom = 0): Piece & { bytes: Uint8Array } {
+/** A piece whose `sums` and `data` are still to be filled in. It ends with the pack. `allocate` gets its length, and where `data` begins. */
+export function blankPiece(
+  size: number,
+  first: number,
+  blocks: number,
+  allocate: (length: number, dataStart: number) => Uint8Array = (length) => Buffer.allocUnsafe(length),
+): Piece & { bytes: Uint8Array } {
   const offset = first * PACK_BLOCK_BYTES;
   const length = Math.min(blocks * PACK_BLOCK_BYTES, size - offset);
   const start = PIECE_HEAD_BYTES + SUM_BYTES * blocksIn(length);
-  const bytes = Buffer.allocUnsafe(headroom + start + length).subarray(headroom);
+  const bytes = allocate(start + length, start);
   putU32(bytes, 0, size);
   putU32(bytes, 4, first);
   putU32(bytes, 8, blocksIn(length));
@@ -112,10 +117,25 @@ export function* piecesOf(name: PackName, parts: readonly Uint8Array[]): Generat
     const first = offset / PACK_BLOCK_BYTES;
     const { sums, data, bytes } = blankPiece(size, first, blocksIn(WRITTEN_PIECE_BYTES));
     fill(data);
-    for (let block = 0; block < blocksIn(data.length); block++)
-      putU32(sums, SUM_BYTES * block, sumOf(salt, first, data, block));
+    putSums(sums, salt, first, data);
     yield bytes;
   }
+}
+
+/** The pieces of a pack that lies in one buffer. Their `data` are views of it. */
+export function* piecesIn(name: PackName, pack: Uint8Array): Generator<Piece, void> {
+  const salt = saltOf(name, pack.length);
+  for (let offset = 0; offset < pack.length; offset += WRITTEN_PIECE_BYTES) {
+    const data = pack.subarray(offset, offset + WRITTEN_PIECE_BYTES);
+    const sums = Buffer.allocUnsafe(SUM_BYTES * blocksIn(data.length));
+    putSums(sums, salt, offset / PACK_BLOCK_BYTES, data);
+    yield { size: pack.length, offset, sums, data };
+  }
+}
+
+function putSums(sums: Uint8Array, salt: number, first: number, data: Uint8Array): void {
+  for (let block = 0; block < blocksIn(data.length); block++)
+    putU32(sums, SUM_BYTES * block, sumOf(salt, first, data, block));
 }
 
 /** The pieces of a pack, with the checksums that it has in another cluster. A block that did not match still does not. */

@@ -27,7 +27,7 @@ export const SINCE: {
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
 } = {
-  frames: { archived: 17, askTicketKey: 17, ticketKey: 17, readRanges: 17, packRanges: 17 },
+  frames: { archived: 17, askTicketKey: 17, ticketKey: 17, readRanges: 17, packRanges: 17, assemblePack: 17 },
   changes: { archive: 17 },
   configurationVersions: { 4: 17 },
   errors: { STORE_FAILED: 17, WRONG_KEY: 17 },

@@ -22,6 +22,7 @@ import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcom
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
 import { piecesOf } from '../../src/wire/pack.ts';
+import { PackPlan } from '../../src/wire/pack-plan.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 
@@ -234,6 +235,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     ],
     mac: Buffer.alloc(32, 0xab),
   },
+  assemblePack: { kind: 'assemblePack', request: 6, pack: 42, plan: samplePlan() },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
@@ -338,3 +340,12 @@ export const SAMPLES: readonly Sample[] = [
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
 ];
+
+function samplePlan(): Uint8Array {
+  const plan = new PackPlan();
+  plan.literal(Buffer.from('head'));
+  plan.fromCommand(90, 30, 4096);
+  plan.check(Buffer.alloc(4100, 'head'));
+  plan.fromPack({ pack: 41, offset: 2, length: 5 });
+  return plan.written();
+}

@@ -50,7 +50,7 @@ export interface NativeJournal {
   truncateSuffix(sublog: number, fromIndex: number): number;
   truncatePrefix(sublog: number, index: number, term: number): number;
   saveCommitHint(sublog: number, index: number, term: number): number;
-  read(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array>;
+  read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array>;
   repair(batch: Uint8Array): number;
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;

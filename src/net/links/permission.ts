@@ -53,6 +53,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   proveObject: OPERATORS,
   discardObject: OPERATORS,
   writePack: OPERATORS,
+  assemblePack: OPERATORS,
   retainPacks: OPERATORS,
   archived: OPERATORS,
   holdPacks: OPERATORS,

@@ -18,6 +18,7 @@ import {
   piecesOf,
   sizeOf,
 } from '../../wire/pack.ts';
+import { MAX_PLAN_BYTES } from '../../wire/pack-plan.ts';
 import { beyondEnd, type PackRange } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
@@ -30,6 +31,12 @@ export interface PackStore {
    * pack then, so its id must not be used for other bytes.
    */
   write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
+  /**
+   * Like `write`, but each scribe takes the bytes from its own disk. `plans`, of MAX_PLAN_BYTES at most, are those of `PackPlan`, one
+   * after the other. It also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack what they name, as when
+   * they have dropped that part of the log. So keep the bytes until then, and `write` them under another id.
+   */
+  assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
    * Checked bytes from any scribe. Rejects with RANGE_GONE if every scribe says that it has no such pack, with CORRUPT, and with
    * UNREACHABLE or CONNECTION_LOST if one could not tell. Reads that are aligned to PACK_BLOCK_BYTES waste nothing.
@@ -92,7 +99,7 @@ class ScribePacks implements PackStore {
     const pieces = shared(piecesOf({ clusterId: this.#access.clusterId, id }, bytes));
     const { scribes, quorum } = this.#current(this.#writes);
     const going = new Map(scribes.map((scribe) => [scribe, new AbortController()]));
-    const { answers, failed } = await askQuorum(scribes, quorum, async (scribe) => {
+    const stored = await askQuorum(scribes, quorum, async (scribe) => {
       await upload(scribe, id, pieces, going.get(scribe)!.signal).finally(() => going.delete(scribe));
       return scribe;
     });
@@ -100,7 +107,20 @@ class ScribePacks implements PackStore {
       this.#late.get(scribe)?.abort();
       this.#late.set(scribe, late);
     }
-    // The members may have changed meanwhile, and a copy on a scribe that has left is none.
+    this.#checkQuorum(stored);
+  }
+
+  async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
+    const bytes = sizeOf(plans);
+    if (bytes > MAX_PLAN_BYTES)
+      throw new ScriptoriumError('TOO_LARGE', `a plan of ${bytes} bytes; the limit is ${MAX_PLAN_BYTES}`);
+    const call = { kind: 'assemblePack', pack: id, plan: Buffer.concat(plans) } as const;
+    const { scribes, quorum } = this.#current(this.#writes);
+    this.#checkQuorum(await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'packsNoted').then(() => scribe)));
+  }
+
+  /** The members may have changed meanwhile, and a copy on a scribe that has left is none. */
+  #checkQuorum({ answers, failed }: Gathered<Peer>): void {
     const now = this.#current(this.#writes);
     if (answers.filter((scribe) => now.scribes.includes(scribe)).length < now.quorum)
       throw failure(`it takes ${now.quorum} of ${now.scribes.length} scribes to store a pack`, failed, 'not-executed');

@@ -35,6 +35,7 @@ import { ObjectRepair } from './objects/repair.ts';
 import { ObjectService } from './objects/service.ts';
 import { UploadValidation } from './objects/upload-validation.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { PackAssembler } from './packs/assembler.ts';
 import { type KeeperOptions, PackKeeper } from './packs/keeper.ts';
 import { RangeReads } from './packs/range-reads.ts';
 import { PackRepair } from './packs/repair.ts';
@@ -310,7 +311,7 @@ export class ScribeNode {
               link,
               {
                 objects: new ObjectService(uploads, () => objectRepair?.rounds.soon(), holds),
-                packs: new PackService(keeper, () => packRepair?.rounds.soon(), archive.hear),
+                packs: new PackService(keeper, assembler, () => packRepair?.rounds.soon(), archive.hear),
                 ranges,
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
@@ -402,6 +403,10 @@ export class ScribeNode {
         ...coldByLog(running),
         headroomBytes: async () =>
           start.headroomForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
+      });
+      const assembler: PackAssembler = new PackAssembler(keeper, {
+        reached: () => reachedBy(running.core),
+        read: (...wanted) => journal.read(CLUSTER_SUBLOG, ...wanted),
       });
       packs = keeper;
       packRepair = new PackRepair({ ...mending, keeper, isJoining });

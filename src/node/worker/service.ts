@@ -110,6 +110,11 @@ export interface WorkerContext {
    */
   readApplied(query: Uint8Array, index?: Index): Promise<Uint8Array>;
   /**
+   * Like `readApplied`, for a query whose answer may depend on more than the state, such as on what was applied since a restore.
+   * Snapshots are not verified with it. The service must keep clients from sending that query.
+   */
+  readHint(query: Uint8Array): Promise<Uint8Array>;
+  /**
    * Has `Service.wake` called once, when `loggedMillis` has reached this time and this worker leads. Replaces the time that was
    * set before; null cancels it.
    */

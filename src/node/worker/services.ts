@@ -209,6 +209,10 @@ export class Services {
         this.#checkOwnsPacks(name);
         await store.write(id, bytes);
       },
+      assemble: async (id, plans) => {
+        this.#checkOwnsPacks(name);
+        await store.assemble(id, plans);
+      },
       retain: async (catalog) => {
         this.#checkOwnsPacks(name);
         await store.retain(catalog);
@@ -219,11 +223,15 @@ export class Services {
     };
   }
 
-  #readApplied(query: Uint8Array, index: Index): Promise<Uint8Array> {
+  #readApplied(query: Uint8Array, index: Index, isHint = false): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       checkQuery(query);
       checkArgument('index', index, FINITE);
-      this.#worker.driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject });
+      this.#worker.driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, {
+        resolve,
+        reject,
+        isHint,
+      });
     });
   }
 
@@ -263,6 +271,7 @@ export class Services {
       read,
       barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
       readApplied: (query, index = 0) => this.#readApplied(query, index),
+      readHint: (query) => this.#readApplied(query, 0, true),
       resumeWrites: () => this.#admission.resumeSoon(),
       scribeStatuses: async () => {
         scribes.learn(driver.core.configuration.id.index, configuration());

@@ -6,7 +6,7 @@ import { constants, type FileHandle, open } from 'node:fs/promises';
 import { addon } from '../../base/addon/addon.ts';
 import { idleClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { blocksIn, SUM_BYTES } from '../../wire/pack.ts';
+import { PACK_BLOCK_BYTES, type Piece, SUM_BYTES } from '../../wire/pack.ts';
 
 /** Of memory, offsets and lengths. A device that wants more is read through the page cache. */
 export const ALIGNMENT = 4096;
@@ -20,13 +20,13 @@ export function alignedIn(memory: Uint8Array, length: number): Uint8Array {
   return memory.subarray(start, start + length);
 }
 
+const inPages = (bytes: number): number => ALIGNMENT * Math.ceil(bytes / ALIGNMENT);
+
+/** The file system has none, or wants more than ALIGNMENT. */
+export const refusesDirectIo = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'EINVAL';
+
 /** Reads at least `needed` bytes from `position` on. Rejects with CORRUPT if the file ends before. */
-export async function fill(
-  file: FileHandle,
-  bytes: Uint8Array,
-  position: number,
-  needed = bytes.length,
-): Promise<void> {
+async function fill(file: FileHandle, bytes: Uint8Array, position: number, needed: number): Promise<void> {
   for (let done = 0; done < needed; ) {
     const { bytesRead } = await file.read(bytes, done, bytes.length - done, position + done);
     if (bytesRead === 0) throw new ScriptoriumError('CORRUPT', 'the file of a pack is cut short');
@@ -34,9 +34,17 @@ export async function fill(
   }
 }
 
-export interface OpenPack {
+interface OpenPack {
   readonly file: FileHandle;
-  readonly sums: Uint8Array;
+  /** What follows the bytes of the pack: their checksums, and the trailer. */
+  readonly end: Uint8Array;
+}
+
+/** A pack of `size` bytes in a file of `fileBytes`. */
+export interface PackLayout {
+  readonly path: string;
+  readonly size: number;
+  readonly fileBytes: number;
 }
 
 interface Shared {
@@ -45,17 +53,33 @@ interface Shared {
   users: number;
 }
 
+/** Reads reject with CORRUPT if a file is cut short, or with an error of the file system. They check nothing. */
 export class OpenPacks {
   /** By path, the oldest first. */
   readonly #kept = new Map<string, Shared>();
   #cancelClose: (() => void) | null = null;
 
-  /** Lends the pack of `size` bytes at `path`. Rejects with CORRUPT, an error of the file system, or that of `read`. */
-  async use(path: string, size: number, read: (pack: OpenPack) => Promise<void>): Promise<void> {
-    const shared = this.#kept.get(path) ?? this.#keep(path, size);
+  /** Fills `sums` and `data`. The memory of `data` must be aligned, and is overwritten up to the next aligned place. */
+  read(layout: PackLayout, { offset, sums, data }: Omit<Piece, 'size'>): Promise<void> {
+    return this.#use(layout, async ({ file, end }) => {
+      await fill(file, new Uint8Array(data.buffer, data.byteOffset, inPages(data.length)), offset, data.length);
+      const start = (offset / PACK_BLOCK_BYTES) * SUM_BYTES;
+      sums.set(end.subarray(start, start + sums.length));
+    });
+  }
+
+  /** What follows the bytes of the pack, as it is on the disk now. */
+  async readEnd(layout: PackLayout): Promise<Uint8Array> {
+    await this.close(layout.path);
+    return await this.#use(layout, async ({ end }) => end);
+  }
+
+  async #use<T>(layout: PackLayout, read: (pack: OpenPack) => Promise<T>): Promise<T> {
+    const { path } = layout;
+    const shared = this.#kept.get(path) ?? this.#keep(layout);
     shared.users++;
     try {
-      await read(await shared.opened);
+      return await read(await shared.opened);
     } catch (error) {
       void this.close(path);
       throw error;
@@ -77,14 +101,14 @@ export class OpenPacks {
     await Promise.all([...this.#kept.keys()].map((path) => this.close(path)));
   }
 
-  #keep(path: string, size: number): Shared {
+  #keep(layout: PackLayout): Shared {
     const [oldest] = this.#kept.keys();
     if (this.#kept.size >= MAX_OPEN) void this.close(oldest!);
-    const opened = openPack(path, size, constants.O_DIRECT).catch((error: NodeJS.ErrnoException) =>
-      error.code === 'EINVAL' ? openPack(path, size, 0) : Promise.reject(error),
+    const opened = openPack(layout, constants.O_DIRECT).catch((error: unknown) =>
+      refusesDirectIo(error) ? openPack(layout, 0) : Promise.reject(error),
     );
     const shared = { opened, users: 1 };
-    this.#kept.set(path, shared);
+    this.#kept.set(layout.path, shared);
     this.#cancelClose ??= idleClock.setTimer(OPEN_MILLIS, () => void this.closeAll());
     return shared;
   }
@@ -94,16 +118,15 @@ async function release(shared: Shared): Promise<void> {
   if (--shared.users === 0) await shared.opened.then(({ file }) => file.close()).catch(() => {});
 }
 
-/** The checksums follow the bytes of the pack. */
-async function openPack(path: string, size: number, flags: number): Promise<OpenPack> {
+async function openPack({ path, size, fileBytes }: PackLayout, flags: number): Promise<OpenPack> {
   const file = await open(path, constants.O_RDONLY | flags);
   try {
     const start = size % ALIGNMENT;
-    const end = start + SUM_BYTES * blocksIn(size);
-    const length = ALIGNMENT * Math.ceil(end / ALIGNMENT);
+    const end = start + fileBytes - size;
+    const length = inPages(end);
     const pages = alignedIn(Buffer.allocUnsafeSlow(length + ALIGNMENT), length);
     await fill(file, pages, size - start, end);
-    return { file, sums: pages.subarray(start, end) };
+    return { file, end: pages.subarray(start, end) };
   } catch (error) {
     await file.close();
     throw error;

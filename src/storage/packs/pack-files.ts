@@ -1,5 +1,5 @@
 /** The packs on one disk: a file for each in the folder `packs` beside the journal, whose lock covers them too. */
-import { type FileHandle, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32c } from '../../base/addon/addon.ts';
 import { allEnded } from '../../base/concurrency.ts';
@@ -25,7 +25,7 @@ import {
 import { beyondEnd, checkedBytesOf, type PackRange, type RangeSlot, slotsOf } from '../../wire/ticket.ts';
 import { cannotMake } from '../file-errors.ts';
 import { NewFile, syncFolder, UNFINISHED } from './new-file.ts';
-import { fill, OpenPacks } from './open-packs.ts';
+import { ALIGNMENT, alignedIn, OpenPacks, type PackLayout } from './open-packs.ts';
 
 const PACKS_FOLDER = 'packs';
 /** Node.js has four threads for files, and each range may need a descriptor. */
@@ -50,8 +50,7 @@ export const idOfFile = (name: string): number | null =>
   /^\d{16}\.pack$/.test(name) ? Number.parseInt(name, 10) : null;
 
 /** A file has the bytes of its pack first, so that its blocks are aligned; then their checksums; then the trailer. */
-const sumOffset = (size: number, block: number): number => size + SUM_BYTES * block;
-export const trailerOffset = (size: number): number => sumOffset(size, blocksIn(size));
+export const trailerOffset = (size: number): number => size + SUM_BYTES * blocksIn(size);
 
 /** The size of a pack follows from that of its file, so no block depends on the trailer. */
 export function sizeInFile(fileBytes: number): number {
@@ -160,7 +159,7 @@ export class PackFiles {
       }
       throw new ScriptoriumError('CORRUPT', `pack ${id} lacks the piece at byte ${written}`);
     } finally {
-      await file.discard();
+      await file.close();
     }
   }
 
@@ -169,56 +168,56 @@ export class PackFiles {
     const known = this.#packs.get(id);
     if (known?.isDamaged === false && known.size > 0 && block >= blocksIn(known.size))
       return Promise.reject(new ScriptoriumError('CORRUPT', `pack ${id} ends before block ${block}`));
-    return this.#reading(id, async (file, size) => {
-      if (block >= blocksIn(size)) throw cutShort(id);
-      const { bytes, sums, data, offset } = blankPiece(size, block, blocks, PIECE_HEADROOM_BYTES);
-      await Promise.all([fill(file, data, offset), fill(file, sums, sumOffset(size, block))]);
-      checkPiece({ clusterId: this.clusterId, id }, bytes);
-      return bytes;
+    return this.#reading(id, async (layout) => {
+      if (block >= blocksIn(layout.size)) throw cutShort(id);
+      const piece = blankPiece(layout.size, block, blocks, withAlignedData);
+      await this.#open.read(layout, piece);
+      checkPiece({ clusterId: this.clusterId, id }, piece.bytes);
+      return piece.bytes;
     });
   }
 
   /**
-   * Fills the aligned memory of the reply to a ticket, and checks it. Rejects with RANGE_GONE, CORRUPT, or IO_ERROR if it may
-   * pass. The files stay open for a moment, or until `close`.
+   * Fills the aligned memory of the reply to a ticket, and resolves with the checked bytes of each range in it. Rejects with
+   * RANGE_GONE, CORRUPT, or IO_ERROR if it may pass.
    */
-  async readRanges(ranges: readonly PackRange[], reply: Uint8Array): Promise<void> {
-    const slots = slotsOf(ranges, reply).values();
+  async readRanges(ranges: readonly PackRange[], reply: Uint8Array): Promise<Uint8Array[]> {
+    const slots = slotsOf(ranges, reply).entries();
+    const found: Uint8Array[] = [];
     const work = async (): Promise<void> => {
-      for (const slot of slots) await this.#readRange(slot);
+      for (const [position, slot] of slots) found[position] = await this.#readRange(slot);
     };
     await allEnded(ranges.slice(0, RANGES_AT_ONCE).map(work));
+    return found;
   }
 
+  /** Without this, files that were read stay open for another second. */
   close(): Promise<void> {
     return this.#open.closeAll();
   }
 
-  #readRange(slot: RangeSlot): Promise<void> {
+  #readRange(slot: RangeSlot): Promise<Uint8Array> {
     const { pack: id, offset, length } = slot.range;
     // A wrong range is no damage of this copy.
     if (offset + length > (this.#packs.get(id)?.size ?? MAX_PACK_BYTES)) throw beyondEnd(id, offset + length);
-    return this.#notingDamage(id, (size) =>
-      this.#open.use(this.#pathOf(id), size, async ({ file, sums }) => {
-        const [start, sumsStart] = [slot.firstBlock * PACK_BLOCK_BYTES, slot.firstBlock * SUM_BYTES];
-        const filled = Math.min(slot.blocks.length, size - start);
-        await fill(file, slot.blocks, start, filled);
-        slot.blocks.subarray(filled).fill(0); // the memory has held replies to others
-        putU32(slot.size, 0, size);
-        slot.sums.set(sums.subarray(sumsStart, sumsStart + slot.sums.length));
-        checkedBytesOf(this.clusterId, slot);
-      }),
-    );
+    return this.#reading(id, async (layout) => {
+      const start = slot.firstBlock * PACK_BLOCK_BYTES;
+      const data = slot.blocks.subarray(0, layout.size - start);
+      await this.#open.read(layout, { offset: start, sums: slot.sums, data });
+      slot.blocks.subarray(data.length).fill(0); // the memory has held replies to others
+      putU32(slot.size, 0, layout.size);
+      return checkedBytesOf(this.clusterId, slot);
+    });
   }
 
   /** Reads every byte of a pack's file, and calls `read` after each piece. Rejects with RANGE_GONE, CORRUPT or IO_ERROR. */
   async verify(id: number, read: (bytes: number) => Promise<void> | void = () => {}): Promise<void> {
-    const blocks = await this.#reading(id, async (file, size) => {
-      const expected = encodeTrailer({ clusterId: this.clusterId, id }, size);
-      const found = Buffer.alloc(expected.length);
-      await fill(file, found, trailerOffset(size));
-      if (!found.equals(expected)) throw new ScriptoriumError('CORRUPT', `the trailer of pack ${id} is damaged`);
-      return blocksIn(size);
+    const blocks = await this.#reading(id, async (layout) => {
+      const expected = encodeTrailer({ clusterId: this.clusterId, id }, layout.size);
+      const found = (await this.#open.readEnd(layout)).subarray(-TRAILER_BYTES);
+      if (Buffer.compare(found, expected) !== 0)
+        throw new ScriptoriumError('CORRUPT', `the trailer of pack ${id} is damaged`);
+      return blocksIn(layout.size);
     });
     for (let block = 0; block < blocks; block += MAX_PIECE_BLOCKS)
       await read((await this.read(id, block, MAX_PIECE_BLOCKS)).length);
@@ -279,7 +278,7 @@ export class PackFiles {
       await file.write(encodeCatalogFile(this.clusterId, catalog));
       await file.finish();
     } finally {
-      await file.discard();
+      await file.close();
     }
   }
 
@@ -294,18 +293,15 @@ export class PackFiles {
     }
   }
 
-  #reading<T>(id: number, use: (file: FileHandle, size: number) => Promise<T>): Promise<T> {
-    return this.#notingDamage(id, async (size) => {
-      const file = await open(this.#pathOf(id), 'r');
-      return await use(file, size).finally(() => void file.close().catch(() => {}));
-    });
-  }
-
-  async #notingDamage<T>(id: number, read: (size: number) => Promise<T>): Promise<T> {
+  async #reading<T>(id: number, read: (layout: PackLayout) => Promise<T>): Promise<T> {
     const pack = this.#packs.get(id);
     if (pack === undefined) throw gone(id);
     try {
-      return await read(pack.size);
+      return await read({
+        path: this.#pathOf(id),
+        size: pack.size,
+        fileBytes: trailerOffset(pack.size) + TRAILER_BYTES,
+      });
     } catch (cause) {
       if (!this.#packs.has(id)) throw gone(id);
       if (!DAMAGE.includes(codeOf(cause))) throw cannotRead(this.#pathOf(id), cause);
@@ -326,6 +322,13 @@ export class PackFiles {
 /** Errors that a new copy of the file mends. */
 const DAMAGE: readonly unknown[] = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code;
+
+/** Memory for a piece that direct I/O can fill, with headroom. */
+function withAlignedData(length: number, dataStart: number): Uint8Array {
+  const memory = Buffer.allocUnsafe(PIECE_HEADROOM_BYTES + length + 2 * ALIGNMENT);
+  const data = alignedIn(memory.subarray(PIECE_HEADROOM_BYTES + dataStart), length - dataStart);
+  return Buffer.from(data.buffer, data.byteOffset - dataStart, length);
+}
 
 const gone = (id: number): ScriptoriumError => new ScriptoriumError('RANGE_GONE', `this scribe has no pack ${id}`);
 const cutShort = (id: number): ScriptoriumError => new ScriptoriumError('CORRUPT', `pack ${id} is cut short`);

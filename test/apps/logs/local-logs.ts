@@ -56,6 +56,7 @@ export class LocalLogs {
     const host: Partial<LogHost> = {
       read: this.#read,
       readApplied: this.#read,
+      readHint: this.#read,
       barrier: () => Promise.resolve(),
       sender: new Sender(this.service, {}),
       packs: this.packs,

@@ -1,11 +1,17 @@
 /** The scribes' packs, in this process. They delete what a catalog lets them delete, and at once. */
 import assert from 'node:assert/strict';
+import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { PackStore } from '../../../src/net/rpc/packs.ts';
+import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/pack-plan.ts';
 import { fitsTicket, type PackRange, RANGES } from '../../../src/wire/ticket.ts';
 
 export class MemoryPacks implements PackStore {
   readonly stored = new Map<number, Buffer>();
+  /** The commands that the scribes' log still has, by their index. */
+  readonly log = new Map<number, Buffer>();
+  /** Bytes of packs and plans that the scribes were sent. */
+  sentBytes = 0;
   calls = 0;
   ticketsRead = 0;
   /** Awaited before each call, and also after a write. It may throw, or take its time. */
@@ -18,6 +24,31 @@ export class MemoryPacks implements PackStore {
   }
 
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
+    for (const { length } of bytes) this.sentBytes += length;
+    await this.#store(id, bytes);
+  }
+
+  async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
+    const plan = Buffer.concat(plans);
+    assert.ok(plan.length <= MAX_PLAN_BYTES);
+    this.sentBytes += plan.length;
+    const pack = Buffer.alloc(walkPlan(plan));
+    const copier =
+      (sources: Map<number, Buffer>) =>
+      ({ source, offset, length, to }: Copy) => {
+        if (sources.get(source)?.copy(pack, to, offset, offset + length) !== length)
+          throw new ScriptoriumError('RANGE_GONE', `${source} is gone`);
+      };
+    walkPlan(plan, {
+      literal: (bytes, to) => pack.set(bytes, to),
+      command: copier(this.log),
+      pack: copier(this.stored),
+      check: (start, end, expected) => assert.equal(crc32c(pack, start, end), expected),
+    });
+    await this.#store(id, [pack]);
+  }
+
+  async #store(id: number, bytes: readonly Uint8Array[]): Promise<void> {
     this.calls++;
     await this.disturb('write');
     assert.ok(!this.stored.has(id), `pack ${id} is written twice`);

@@ -40,6 +40,7 @@ export class PackedLogs {
     const service: Partial<LogService> = {
       propose: async (command) => {
         const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now)) as Uint8Array;
+        this.packs.log.set(this.index, Buffer.from(command));
         this.packer.applied();
         return { index: this.index, result };
       },
@@ -99,6 +100,6 @@ export class PackedLogs {
     const packing = { packBytes: this.#packBytes, packMillis: 1000 };
     const loggedMillis = () => this.now;
     const host = { sender, packs, packing, readApplied, loggedMillis, isLeader: () => true, logger: silentLogger };
-    return new Packer({ ...host, coldTier: () => this.cold, resumeWrites() {} });
+    return new Packer({ ...host, readHint: readApplied, coldTier: () => this.cold, resumeWrites() {} });
   }
 }

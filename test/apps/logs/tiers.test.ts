@@ -44,6 +44,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('delete'), name }),
   fc.record({ kind: fc.constant('fork'), name, at: fc.nat() }),
   fc.record({ kind: fc.constant('failOver') }),
+  fc.record({ kind: fc.constant('dropLog') }),
 );
 /** What happens to the calls to the scribes, in turn: an error, or so many milliseconds of delay. */
 const faults = fc.array(fc.constantFrom(0, 0, 0, 2, 30, 400, 'error'), { minLength: 1, maxLength: 23 });
@@ -63,6 +64,7 @@ test('whatever fails, logs read as they were written, and in the end only their 
         for (const step of steps) {
           if (step.kind === 'pass') await world.pass(step.millis);
           if (step.kind === 'failOver') world.failOver();
+          if (step.kind === 'dropLog') world.packs.log.clear();
           if (!('name' in step)) continue;
           const [log, expected] = [world.logs.log(step.name), model.get(step.name)!];
           if (step.kind === 'append') {
@@ -446,4 +448,51 @@ describe('a reader with tickets', () => {
     await world.pass(12_000);
     await refused;
   });
+});
+
+describe('what the scribes are sent for a pack', () => {
+  const RECORD = Buffer.alloc(4096, 'record');
+
+  test('is no record, whether it is packed, merged or moved after a trim', async (context) => {
+    const world = new PackedLogs(context, 512 * 1024);
+    for (let round = 0; round < 40; round++) {
+      await Promise.all(NAMES.map((name) => world.logs.log(name).append(RECORD)));
+      await world.pass(1300);
+    }
+    for (const name of NAMES.slice(1)) await world.logs.log(name).truncatePrefix(39);
+    await world.pass(3000);
+    assert.ok(world.packs.bytes <= 1.5 * world.catalog.storedBytes);
+    assert.ok(world.packs.sentBytes < 160 * 100, `${world.packs.sentBytes} bytes for 160 records`);
+    assert.equal((await readAll(world.logs.log('a'))).length, 40);
+  });
+
+  for (const [loss, lose] of Object.entries({
+    'they have dropped the log': (world: PackedLogs) => world.packs.log.clear(),
+    'the leader has them from a snapshot': (world: PackedLogs) => world.failOver(),
+  }))
+    test(`is the records if ${loss}, and that is no error`, async (context) => {
+      const world = new PackedLogs(context, 512 * 1024);
+      await world.logs.log('a').append(RECORD);
+      lose(world);
+      await world.logs.log('a').append(RECORD);
+      for (let step = 0; step < 60; step++) {
+        await world.pass(50);
+        assert.equal(world.packer.error, null);
+      }
+      assert.deepEqual([world.catalog.tailBytes, world.packs.bytes], [0, 2 * (12 + RECORD.length)]);
+      assert.deepEqual(
+        (await readAll(world.logs.log('a'))).map(({ text }) => text),
+        [`${RECORD}`, `${RECORD}`],
+      );
+    });
+
+  for (const name of ['a', 'z'])
+    test(`fits a frame with a large record in log ${name}, and 9 MB of tiny ones in log m`, async (context) => {
+      const world = new PackedLogs(context, 16 * 2 ** 20);
+      await world.logs.log(name).append(RECORD);
+      for (let count = 0; count < 10; count++)
+        await world.logs.log('m').appendBatch(Array(4500).fill(RECORD.subarray(0, 200)));
+      await world.pass(3000);
+      assert.deepEqual([world.catalog.tailBytes, world.packer.error], [0, null]);
+    });
 });

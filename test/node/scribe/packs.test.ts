@@ -25,6 +25,7 @@ import { packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { PACK_BLOCK_BYTES } from '../../../src/wire/pack.ts';
+import { PackPlan } from '../../../src/wire/pack-plan.ts';
 import { checkedBytesOf, macOf, type PackRange, RANGES, slotsOf, TICKET } from '../../../src/wire/ticket.ts';
 import { createRig } from '../../harness/cluster.ts';
 
@@ -377,5 +378,91 @@ describe('tickets', { concurrency: true }, () => {
     keys.check([ALL_OF_SMALL], second);
     now = 90_000;
     assert.throws(() => keys.check([ALL_OF_SMALL], second), { code: 'FORBIDDEN' });
+  });
+});
+
+function planOf(write: (plan: PackPlan) => void): Uint8Array {
+  const plan = new PackPlan();
+  write(plan);
+  return plan.written();
+}
+
+const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8Array =>
+  planOf((plan) => {
+    plan.fromCommand(index, offset, expected.length);
+    plan.check(expected);
+  });
+
+describe('packs that scribes assemble', { concurrency: true }, () => {
+  test('have the bytes of commands and packs in any order, and a scribe that was down fetches them', async (context) => {
+    const { all, on, nodes, start, startWorker, shows } = await startScribes(context);
+    const client = await startWorker();
+    const commands = [1, 300, 2 ** 20, 70_000, 2 ** 20, 2 ** 20, 9].map((length) => randomBytes(length));
+    const applied = await Promise.all(commands.map((command) => client.propose(command, { deadlineMillis: 60_000 })));
+    await client.propose(Buffer.from('tells the scribes what is committed'), { deadlineMillis: 60_000 });
+    await on(all).write(1, [LARGE]);
+    await shows({ held: 1 });
+    await nodes[0]!.stop();
+    const [plans, expected]: [Uint8Array[], Uint8Array[]] = [[], []];
+    for (const [step, position] of [6, 2, 0, 5, 2, 1, 3, 4].entries()) {
+      const part = commands[position]!.subarray(position);
+      const range = { pack: 1, offset: (7 - step) * 30_001, length: step === 7 ? LARGE.length : 10 ** (step % 6) };
+      plans.push(
+        fromCommand(applied[position]!.index, position, part),
+        planOf((plan) => plan.fromPack(range)),
+        planOf((plan) => plan.literal(SMALL)),
+      );
+      expected.push(part, LARGE.subarray(range.offset, range.offset + range.length), SMALL);
+    }
+    await on(all).assemble(2, plans);
+    await start(0);
+    await shows({ held: 2 });
+    const whole = Buffer.concat(expected);
+    for (const number of all) same(await on([number]).read(2, 0, whole.length), whole);
+  });
+
+  test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {
+    const { on, startWorker, flip, pathOf } = await startScribes(context, 1);
+    const [store, client] = [on([0]), await startWorker()];
+    const { index } = await client.propose(SMALL, { deadlineMillis: 60_000 });
+    await client.propose(LARGE.subarray(0, SMALL.length), { deadlineMillis: 60_000 });
+    await client.propose(Buffer.from('tells the scribes what is committed'), { deadlineMillis: 60_000 });
+    await store.write(1, [SMALL]);
+    flip(0, 1, 2);
+    const front = SMALL.subarray(0, 100);
+    const fromPack = (pack: number, offset: number, length: number) =>
+      planOf((plan) => plan.fromPack({ pack, offset, length }));
+    const unchecked = planOf((plan) => plan.fromCommand(index, 0, 100));
+    const wrong: Record<string, Uint8Array[]> = {
+      CORRUPT: [
+        fromCommand(index, 1, front),
+        fromCommand(index + 1, 0, front),
+        fromCommand(1, 0, front),
+        fromCommand(index, SMALL.length - 99, front),
+        fromPack(1, SMALL.length, 1),
+        fromPack(1, 2 * PACK_BLOCK_BYTES + 5, 1),
+      ],
+      RANGE_GONE: [fromCommand(0, 0, front), fromPack(9, 0, 1)],
+      BEYOND_TAIL: [fromCommand(index + 1000, 0, front)],
+      BAD_FRAME: [
+        unchecked,
+        Buffer.concat([unchecked, fromCommand(index, 0, front)]),
+        planOf((plan) => plan.check(front)),
+        fromPack(1, 0, 2 ** 32 - 1),
+        fromPack(1, 0, 0),
+        fromPack(1, 0, 1).subarray(0, -1),
+        new Uint8Array(0),
+        Uint8Array.of(4),
+      ],
+      TOO_LARGE: [Buffer.alloc(8 * 2 ** 20)],
+    };
+    for (const [code, plans] of Object.entries(wrong))
+      for (const plan of plans) await assert.rejects(store.assemble(2, [plan]), { code, outcome: 'not-executed' });
+    assert.deepEqual(
+      readdirSync(pathOf('s0/packs')).filter((name) => name.startsWith(packFileName(2))),
+      [],
+    );
+    await store.assemble(3, [fromCommand(index, 0, front)]);
+    same(await store.read(3, 0, 100), front);
   });
 });

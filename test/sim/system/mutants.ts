@@ -148,8 +148,8 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [
       {
         file: 'apps/logs/server/tiers/pack-builder.js',
-        find: 'await this.#host.packs.write(pack, bytes);',
-        replace: 'this.#host.packs.write(pack, bytes).catch(() => {});',
+        find: 'await this.#store(pack);',
+        replace: 'this.#store(pack).catch(() => {});',
       },
     ],
   },

@@ -5,6 +5,7 @@
 
 import {
   Batcher,
+  BufferPool,
   ByteWriter,
   isScriptoriumError,
   type LogService,
@@ -40,12 +41,20 @@ interface Waiting {
 
 /** Encoded operations, one after the other, and who waits for each. */
 interface Command {
+  readonly memory: Buffer;
   readonly writer: ByteWriter;
   readonly callers: Waiting[];
 }
 
 /** Where an operation is encoded before it is copied to its command. A buffer for each would cost more than the encoding. */
-const SCRATCH = Buffer.allocUnsafeSlow(16 * 1024);
+const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
+/** New memory for each large command would have V8 collect all garbage after every few. */
+const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
+
+function newCommand(expectedBytes: number): Command {
+  const memory = pool.take(expectedBytes);
+  return { memory, writer: new ByteWriter(memory), callers: [] };
+}
 
 export class Sender {
   readonly #service: LogService;
@@ -55,7 +64,7 @@ export class Sender {
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_ENTRY_BYTES,
     maxItems: MAX_OPERATIONS,
-    create: (expectedBytes) => ({ writer: new ByteWriter(expectedBytes), callers: [] }),
+    create: newCommand,
     send: (command, options) => void this.#propose(command, options),
   });
 
@@ -89,9 +98,10 @@ export class Sender {
     command.callers.push(waiting);
   }
 
-  async #propose({ writer, callers }: Command, options: ProposeOptions): Promise<void> {
+  async #propose({ memory, writer, callers }: Command, options: ProposeOptions): Promise<void> {
     try {
       const { result } = await this.#service.propose(writer.written(), options);
+      pool.give(memory);
       const answers = decodeAnswers(result, callers.length);
       for (const [position, { resolve }] of callers.entries()) resolve(answers[position] as Answer);
     } catch (error) {

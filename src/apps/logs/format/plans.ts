@@ -8,7 +8,7 @@ import { NAME_OR_NOTHING_FIELD } from './names.ts';
 import { QUERY } from './queries.ts';
 import { EXTENTS, LOG_IDENTITY, MOVE, RETENTION } from './tiers.ts';
 
-const { custom, flag, list, struct, tagged, trailing, u32, u64 } = codec;
+const { bytes, flag, list, struct, tagged, trailing, u32, u64 } = codec;
 
 /** How far a sweep over all logs has come. */
 const POSITION = struct({ log: NAME_OR_NOTHING_FIELD, index: u64 });
@@ -23,6 +23,8 @@ export const PLAN_QUERY = tagged(
   struct({
     /** True: plans flushes. False: plans repacks and trims. */
     isFlush: flag,
+    /** Whether the scribes may be told to take records from their own disks. */
+    isLocal: flag,
     from: POSITION,
     /** The plan ends when it has so many bytes to copy or to read. */
     enoughBytes: u32,
@@ -34,21 +36,12 @@ export const PLAN_QUERY = tagged(
 );
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
-/** Records of a tail. */
-const FLUSH = custom(
-  (reader) => {
-    const move = MOVE.read(reader);
-    return Object.assign(move, { records: reader.raw(move.bytes) });
-  },
-  (writer, flush) => {
-    MOVE.write(writer, flush);
-    writer.raw(flush.records);
-  },
-);
+/** Records of a tail. `content` is a `PackPlan` for them, or the records themselves. */
+const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
-/** Consecutive extents that are to become one. */
-const REPACK = struct({ ...LOG_IDENTITY, extents: EXTENTS });
+/** Consecutive extents that are to become one. With `hasForeignEnd`, only a reader can tell how many of their bytes. */
+const REPACK = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
 export type Repack = codec.ValueOf<typeof REPACK>;
 
 /** What a log is to drop: all before `firstIndex`, and of `extent` also what the other fields say. */
@@ -90,5 +83,5 @@ export const emptyPlan = () => ({
 export const encodePlan = (plan: Plan): Uint8Array =>
   PLAN.encode(
     plan,
-    plan.flushes.reduce((sum, { bytes, log }) => sum + bytes + log.length + 40, 1024),
+    plan.flushes.reduce((sum, { move, content }) => sum + content.length + move.log.length + 40, 1024),
   );

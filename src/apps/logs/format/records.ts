@@ -19,3 +19,6 @@ export function lengthOf(bytes: Uint8Array, count: number): number | null {
   }
   return end <= bytes.length ? end : null;
 }
+
+/** Runs of records as one. A single one is not copied. */
+export const joined = (runs: readonly Uint8Array[]): Uint8Array => (runs.length === 1 ? runs[0]! : Buffer.concat(runs));

@@ -4,6 +4,7 @@ import {
   type Caller,
   type Clock,
   type PackCatalog,
+  ScriptoriumError,
   type Service,
   type ServiceFactory,
   type ServiceMetric,
@@ -86,6 +87,8 @@ export class LogServer implements Service {
         return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
       case QUERY.changes:
         return this.#notifier.read(CHANGES_QUERY.decode(query), caller);
+      case QUERY.plan:
+        return Promise.reject(new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan'));
       default:
         return null;
     }

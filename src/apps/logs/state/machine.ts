@@ -21,8 +21,13 @@ export default function createNamedLogs(): StateMachine {
 
 export function namedLogsOf(table: LogTable): StateMachine {
   return {
-    apply: (command, context) =>
-      encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
+    apply(command, context) {
+      const operations = decodeCommand(command);
+      table.ledger.source = { index: context.index, command };
+      const answers = operations.map((operation) => table.apply(operation, context));
+      table.ledger.source = null;
+      return encodeAnswers(answers);
+    },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
     requiredServices: ['logs'],
     report: () => ({ logs: table.takeChanged() }),

@@ -8,15 +8,17 @@ import { RECORD_HEADER_BYTES } from '../format/records.ts';
 import { type Cut, EXTENTS, type Extent, KEEP_ALL, RETENTION } from '../format/tiers.ts';
 import { Extents } from './tiers/extents.ts';
 import type { Ledger } from './tiers/ledger.ts';
+import { comesFrom, Origins } from './tiers/origins.ts';
 import { Tail } from './tiers/tail.ts';
 
 const ALL = Number.POSITIVE_INFINITY;
 
 export class Records {
   retention = KEEP_ALL;
-  /** Others only read these two. */
+  /** Others only read these three. */
   readonly extents: Extents;
   readonly tail = new Tail();
+  origins: Origins | null = null;
   readonly #ledger: Ledger;
   #firstIndex = 1;
 
@@ -40,6 +42,11 @@ export class Records {
   }
 
   append(record: Uint8Array, timestampMillis: number): void {
+    const { source } = this.#ledger;
+    if (source !== null && comesFrom(source, record)) {
+      this.origins ??= new Origins();
+      this.origins.note(this.nextIndex, record, source);
+    }
     this.tail.append(record, timestampMillis);
     this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
   }
@@ -181,6 +188,8 @@ export class Records {
   #dropTail(firstIndex: number): void {
     const before = this.tail.byteLength;
     this.tail.truncatePrefix(firstIndex - 1);
+    this.origins?.dropBefore(firstIndex);
+    if (this.origins?.isEmpty === true) this.origins = null;
     this.#ledger.tailBytes -= before - this.tail.byteLength;
   }
 }

@@ -3,6 +3,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveReport, PackAnswer, PackCall } from '../../../wire/object-protocol.ts';
 import { checkPiece, type Piece } from '../../../wire/pack.ts';
+import type { PackAssembler } from './assembler.ts';
 import type { PackKeeper } from './keeper.ts';
 
 /** A writer that sends nothing for this long has given up. */
@@ -54,14 +55,21 @@ class Upload {
 
 export class PackService {
   readonly #keeper: PackKeeper;
+  readonly #assembler: PackAssembler;
   readonly #missed: () => void;
   readonly #archived: (report: ArchiveReport) => void;
   readonly #uploads = new Map<number, Upload>();
 
   /** `missed` is called when other scribes may have got something that this one has not, `archived` with each report of the archive. */
-  constructor(keeper: PackKeeper, missed: () => void, archived: (report: ArchiveReport) => void = () => {}) {
+  constructor(
+    keeper: PackKeeper,
+    assembler: PackAssembler,
+    missed: () => void,
+    archived: (report: ArchiveReport) => void = () => {},
+  ) {
     this.#archived = archived;
     this.#keeper = keeper;
+    this.#assembler = assembler;
     this.#missed = missed;
   }
 
@@ -76,6 +84,12 @@ export class PackService {
           checkPiece({ clusterId: files.clusterId, id: call.pack }, Buffer.from(call.piece)),
         );
         return NOTED;
+      case 'assemblePack': {
+        const stored = this.#assembler.assemble(call.pack, call.plan);
+        stored.catch(this.#missed);
+        await stored;
+        return NOTED;
+      }
       case 'readPack':
         return { kind: 'packPiece', piece: await files.read(call.pack, call.block, call.blocks), hasHeadroom: true };
       case 'retainPacks':

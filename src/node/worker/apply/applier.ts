@@ -37,6 +37,8 @@ export interface LiveState {
 }
 
 export interface Reader {
+  /** True if an equal state may answer otherwise. */
+  readonly isHint?: boolean;
   resolve(answer: Uint8Array): void;
   reject(error: unknown): void;
 }
@@ -273,7 +275,7 @@ export class Applier {
           else reader.reject(answer);
         }
         // A copy, since the caller may now use its buffer for something else.
-        if (answers[0] instanceof Uint8Array)
+        if (answers[0] instanceof Uint8Array && (ready[0] as Query).reader.isHint !== true)
           this.#recentQueries[this.#answered++ % RECENT_QUERIES] = new Uint8Array((ready[0] as Query).query);
         const rest = ready.slice(answers.length);
         if (this.#stopped === null) this.#queries = [...rest, ...this.#queries];

@@ -61,11 +61,12 @@ export function folderCalls(owner: Process, disk: Disk) {
   const handleOf = (file: File, path: string): object => ({
     read: (into: Uint8Array, offset: number, length: number, position: number) =>
       later(() => ({ bytesRead: file.bytes.subarray(position, position + length).copy(into, offset) })),
-    write: (bytes: Uint8Array, offset: number) =>
+    write: (bytes: Uint8Array, offset: number, length: number, position: number) =>
       later(() => {
-        if (bytes.length - offset > disk.freeBytes) throw systemError('ENOSPC', path);
-        file.bytes = Buffer.concat([file.bytes, bytes.subarray(offset)]);
-        return { bytesWritten: bytes.length - offset };
+        if (position !== file.bytes.length) throw new Error(`${path} is not written in order`);
+        if (length > disk.freeBytes) throw systemError('ENOSPC', path);
+        file.bytes = Buffer.concat([file.bytes, bytes.subarray(offset, offset + length)]);
+        return { bytesWritten: length };
       }),
     datasync: () =>
       later(() => Object.assign(file, { syncedBytes: file.bytes.length }), SYNC_MILLIS + folder.syncMillis),

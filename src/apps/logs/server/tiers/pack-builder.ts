@@ -2,14 +2,21 @@
  * Builds one pack: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
  * come too late, and changes nothing then.
  */
-import { MAX_ENTRY_BYTES } from '../../../../service.ts';
+import {
+  isScriptoriumError,
+  MAX_ENTRY_BYTES,
+  MAX_PLAN_BYTES,
+  MAX_RESULT_BYTES,
+  PackPlan,
+} from '../../../../service.ts';
 import { type Flush, MAX_PLANNED, type Plan, type Repack, type Trim } from '../../format/plans.ts';
-import { recordAfter, recordTime } from '../../format/records.ts';
+import { joined, recordAfter, recordTime } from '../../format/records.ts';
 import {
   type Cut,
   type Extent,
   encodeTierOperation,
   MOVE_BYTES,
+  type Move,
   TIER_OPERATION,
   type TierOperation,
 } from '../../format/tiers.ts';
@@ -22,6 +29,11 @@ export type PackBuilderHost = Pick<LogHost, 'sender' | 'packs' | 'packing'>;
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
 /** So that a pack of tiny extents takes little memory and time. */
 const ENOUGH_EXTENTS = 20_000;
+/** Leaves space in the scribes' plan for one more answer of the state machine. */
+const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES - MAX_RESULT_BYTES;
+
+/** Too few scribes could assemble a pack from their own disks. They may still take it if they are sent its bytes. */
+export class NotAssembled extends Error {}
 
 export const send = async ({ sender }: PackBuilderHost, operation: TierOperation): Promise<number> =>
   (await sender.send(encodeTierOperation(operation), false)).value;
@@ -31,17 +43,31 @@ export class PackBuilder {
   readonly #flushes: Flush[] = [];
   readonly #repacks: Repack[] = [];
   readonly #trims: Trim[] = [];
+  readonly #isLocal: boolean;
+  #contentBytes = 0;
   #bytes = 0;
   #entryBytes = 0;
   #extents = 0;
 
-  constructor(host: PackBuilderHost) {
+  /** `isLocal`: whether the scribes may be told to take the bytes from their own disks. */
+  constructor(host: PackBuilderHost, isLocal: boolean) {
     this.#host = host;
+    this.#isLocal = isLocal;
+  }
+
+  /** False once so many bytes must be sent anyway that they would not fit into a plan. */
+  get isLocal(): boolean {
+    return this.#isLocal && this.#contentBytes < ENOUGH_CONTENT_BYTES;
+  }
+
+  get #hasPlans(): boolean {
+    return this.#flushes.some(({ isPlan }) => isPlan);
   }
 
   /** How many bytes the next plan may have; 0 if the pack is full. */
   get freeBytes(): number {
     if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.#extents >= ENOUGH_EXTENTS) return 0;
+    if (!this.isLocal && this.#hasPlans) return 0;
     return Math.max(0, this.#host.packing.packBytes - this.#bytes);
   }
 
@@ -55,12 +81,10 @@ export class PackBuilder {
     this.#flushes.push(...flushes);
     this.#repacks.push(...repacks);
     this.#trims.push(...trims);
-    for (const { log } of [...flushes, ...repacks]) this.#entryBytes += MOVE_BYTES + log.length;
-    for (const run of [
-      ...flushes,
-      ...repacks.flatMap(({ extents }) => extents),
-      ...trims.map(({ extent }) => extent),
-    ]) {
+    const moves = flushes.map(({ move }) => move);
+    for (const { content } of flushes) this.#contentBytes += content.length;
+    for (const { log } of [...moves, ...repacks]) this.#entryBytes += MOVE_BYTES + log.length;
+    for (const run of [...moves, ...repacks.flatMap(({ extents }) => extents), ...trims.map(({ extent }) => extent)]) {
       this.#bytes += run?.bytes ?? 0;
       this.#extents++;
     }
@@ -68,11 +92,12 @@ export class PackBuilder {
 
   /**
    * Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some.
-   * `meanwhile` may commit other packs while old ones are read.
+   * `meanwhile` is given if some packs are only in the archive. It may commit other packs while these are read.
    */
   async carryOut(meanwhile?: (reading: Promise<unknown>) => Promise<void>): Promise<void> {
     const reading = this.#trim().then(async (trimError) => {
-      const repackError = await this.#loadRepacks();
+      const isLocal = this.isLocal && meanwhile === undefined && !this.#repacks.some((it) => it.hasForeignEnd);
+      const repackError = isLocal ? this.#planRepacks() : await this.#loadRepacks();
       return trimError ?? repackError;
     });
     await meanwhile?.(reading);
@@ -92,6 +117,15 @@ export class PackBuilder {
     return error;
   }
 
+  #planRepacks(): void {
+    for (const repack of this.#repacks) {
+      const plan = new PackPlan();
+      for (const { pack, offset, bytes: length } of repack.extents) plan.fromPack({ pack, offset, length });
+      const bytes = repack.extents.reduce((sum, extent) => sum + extent.bytes, 0);
+      this.#flushes.push({ move: moveOf(repack, bytes), isPlan: true, content: plan.written() });
+    }
+  }
+
   /** Turns each repack into a flush of the records that it has read. */
   async #loadRepacks(): Promise<unknown> {
     const loaded = new Map<Extent, Uint8Array>();
@@ -100,25 +134,48 @@ export class PackBuilder {
       // A view would keep all that was read with it, which is mostly dead.
       loaded.set(extent, records.buffer.byteLength > 2 * records.length ? Buffer.from(records) : records);
     });
-    for (const { log, id, extents } of this.#repacks) {
-      const parts = extents.flatMap((extent) => loaded.get(extent) ?? []);
-      if (parts.length < extents.length) continue;
-      const records = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
-      const { firstIndex, oldestMillis } = extents[0] as Extent;
-      const count = extents.reduce((sum, extent) => sum + extent.count, 0);
-      this.#flushes.push({ log, id, firstIndex, count, bytes: records.length, oldestMillis, records });
+    for (const repack of this.#repacks) {
+      const parts = repack.extents.flatMap((extent) => loaded.get(extent) ?? []);
+      if (parts.length < repack.extents.length) continue;
+      const content = joined(parts);
+      this.#flushes.push({ move: moveOf(repack, content.length), isPlan: false, content });
     }
     return error;
   }
 
   async #commit(): Promise<void> {
-    const moves = this.#flushes;
+    const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
     const pack = await send(this.#host, { kind: TIER_OPERATION.openPack });
-    const bytes = moves.map(({ records }) => records);
-    await this.#host.packs.write(pack, bytes);
+    await this.#store(pack);
     await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves });
   }
+
+  async #store(pack: number): Promise<void> {
+    const { packs } = this.#host;
+    if (!this.#hasPlans)
+      return await packs.write(
+        pack,
+        this.#flushes.map(({ content }) => content),
+      );
+    await packs.assemble(pack, this.#flushes.map(planOf)).catch((cause: unknown) => {
+      throw !isScriptoriumError(cause) || cause.code === 'NO_SPACE'
+        ? cause
+        : new NotAssembled(cause.message, { cause });
+    });
+  }
+}
+
+function moveOf({ log, id, extents }: Repack, bytes: number): Move {
+  const { firstIndex, oldestMillis } = extents[0] as Extent;
+  return { log, id, firstIndex, count: extents.reduce((sum, { count }) => sum + count, 0), bytes, oldestMillis };
+}
+
+function planOf({ isPlan, content }: Flush): Uint8Array {
+  if (isPlan) return content;
+  const plan = new PackPlan();
+  plan.literal(content);
+  return plan.written();
 }
 
 /** What can be dropped without a look into a pack. */

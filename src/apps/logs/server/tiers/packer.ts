@@ -8,11 +8,11 @@ import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/
 import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { PackBuilder, type PackBuilderHost, send } from './pack-builder.ts';
+import { NotAssembled, PackBuilder, type PackBuilderHost, send } from './pack-builder.ts';
 import { extentBytesOf, maxTailBytesOf, type Packing, tickMillisOf } from './packing.ts';
 
 export type PackerHost = PackBuilderHost &
-  Pick<LogHost, 'readApplied' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
+  Pick<LogHost, 'readApplied' | 'readHint' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
 
 type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
 
@@ -220,13 +220,34 @@ export class Packer {
 
   /** Takes a sweep further by one pack at most. */
   async #step(sweep: Sweep): Promise<void> {
+    const start = sweep.next;
+    try {
+      await this.#build(sweep, new PackBuilder(this.#host, true));
+    } catch (error) {
+      if (!(error instanceof NotAssembled && this.#leads)) throw error;
+      this.#host.logger.info(
+        { why: error.message },
+        'the scribes could not assemble a pack, so they are sent its bytes',
+      );
+      sweep.next = start;
+      await this.#build(sweep, new PackBuilder(this.#host, false));
+    }
+  }
+
+  async #build(sweep: Sweep, builder: PackBuilder): Promise<void> {
     const { isFlush, victims } = sweep;
     const extentBytes = extentBytesOf(this.#host.packing);
-    const builder = new PackBuilder(this.#host);
     while (sweep.next !== null && builder.freeBytes > 0) {
-      const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: builder.freeBytes };
+      const query = {
+        isFlush,
+        isLocal: builder.isLocal,
+        victims,
+        extentBytes,
+        from: sweep.next,
+        enoughBytes: builder.freeBytes,
+      };
       const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
-      const plan = PLAN.decode(await this.#host.readApplied(PLAN_QUERY.encode({ ...query, nowMillis })));
+      const plan = PLAN.decode(await this.#host.readHint(PLAN_QUERY.encode({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
       builder.add(plan);
       sweep.next = plan.next;

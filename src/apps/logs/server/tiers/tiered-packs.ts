@@ -9,6 +9,7 @@ import {
 
 export class TieredPacks implements PackStore {
   readonly write: PackStore['write'];
+  readonly assemble: PackStore['assemble'];
   readonly retain: PackStore['retain'];
   readonly close: PackStore['close'];
   readonly #scribes: PackStore;
@@ -21,6 +22,7 @@ export class TieredPacks implements PackStore {
     this.#scribes = scribes;
     this.#cold = cold;
     this.write = scribes.write.bind(scribes);
+    this.assemble = scribes.assemble.bind(scribes);
     this.retain = scribes.retain.bind(scribes);
     this.close = scribes.close.bind(scribes);
   }

@@ -4,6 +4,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../../../service.ts';
 import type { Catalog } from '../../format/queries.ts';
+import type { Source } from './origins.ts';
 
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 
@@ -11,6 +12,8 @@ export class Ledger {
   tailBytes = 0;
   /** Index of the entry with the last operation. */
   index = 0;
+  /** No part of the state. Null while the records that come are not those of a command. */
+  source: Source | null = null;
   readonly #packs = new Map<number, { readonly bytes: number; usedBytes: number }>();
   #lastPack = 0;
   /** Whether the last pack can still be committed. No earlier one can, so the scribes may delete those that were not. */

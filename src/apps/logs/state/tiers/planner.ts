@@ -4,7 +4,7 @@
  */
 import { keepShape } from '../../../../service.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
-import { recordAfter, recordTime } from '../../format/records.ts';
+import { joined, recordAfter, recordTime } from '../../format/records.ts';
 import type { Extent, LogIdentity } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';
 import type { Logs } from './apply.ts';
@@ -55,16 +55,19 @@ class Planner {
   }
 
   /** Plans to pack the log's tail. Returns the index at which the plan became full, or null if it is through with the log. */
-  #flush({ log, id }: LogIdentity, { tail }: Records, start: number): number | null {
+  #flush({ log, id }: LogIdentity, { tail, origins }: Records, start: number): number | null {
     for (let firstIndex = Math.max(start, tail.firstIndex); firstIndex < tail.nextIndex; ) {
       if (this.#isFull) return firstIndex;
       const parts = [...tail.read(firstIndex, Number.POSITIVE_INFINITY, this.#extentBytes)];
-      const records = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
-      let count = 0;
-      for (let at = 0; at < records.length; at = recordAfter(records, at)) count++;
-      const oldestMillis = recordTime(records, 0);
-      this.#plan.flushes.push({ log, id, firstIndex, count, bytes: records.length, oldestMillis, records });
-      this.#count(records.length);
+      let [count, bytes] = [0, 0];
+      for (const part of parts) {
+        for (let at = 0; at < part.length; at = recordAfter(part, at)) count++;
+        bytes += part.length;
+      }
+      const move = { log, id, firstIndex, count, bytes, oldestMillis: recordTime(parts[0]!, 0) };
+      const planned = this.#query.isLocal ? (origins?.planFor(firstIndex, count, parts) ?? null) : null;
+      this.#plan.flushes.push({ move, isPlan: planned !== null, content: planned ?? joined(parts) });
+      this.#count(bytes);
       firstIndex += count;
     }
     return null;
@@ -80,7 +83,8 @@ class Planner {
     for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
       if (this.#isFull) return records.extents.at(position).firstIndex;
       const extents = this.#repackAt(records, position);
-      if (extents.length > 0) this.#plan.repacks.push({ ...identity, extents });
+      const hasForeignEnd = extents.some((_, at) => records.hasForeignEnd(position + at));
+      if (extents.length > 0) this.#plan.repacks.push({ ...identity, extents, hasForeignEnd });
       for (const { bytes } of extents) this.#count(bytes);
       position += Math.max(1, extents.length);
       this.#visits++;
@@ -111,7 +115,17 @@ class Planner {
   }
 }
 
-keepShape(new Planner({ isFlush: true, victims: [], extentBytes: 1, from: SWEEP_START, enoughBytes: 0, nowMillis: 0 }));
+keepShape(
+  new Planner({
+    isFlush: true,
+    isLocal: true,
+    victims: [],
+    extentBytes: 1,
+    from: SWEEP_START,
+    enoughBytes: 0,
+    nowMillis: 0,
+  }),
+);
 
 /**
  * What a log has too much: records beyond its retention, and dropped ones at the start of its first extent.

@@ -158,7 +158,7 @@ export class Tail {
         resize(last, Math.min(CHUNK_BYTES, capacityFor(needed)));
         return last;
       }
-      resize(last, last.end - last.start);
+      if (last.end - last.start < last.bytes.length) resize(last, last.end - last.start);
     }
     // A long tail has earned a whole buffer. Growing each from one record on would take a dozen allocations.
     const capacity = Math.max(size, Math.min(CHUNK_BYTES, Math.floor(this.#byteLength * (GROWTH - 1))));

@@ -1,0 +1,122 @@
+/**
+ * A plan tells a scribe how to assemble a pack from what its disk has already, without saying what the bytes mean. It is a
+ * sequence of steps, so plans can be joined. Each step begins with a u8 kind:
+ *
+ *    0 literal  u32 length, the bytes
+ *    1 command  u64 log index, u32 offset in that entry's command, u32 length
+ *    2 pack     u64 id, u32 offset, u32 length
+ *    3 check    u32 length, u32 CRC32C of so many bytes before it
+ *
+ * Bytes from a command must lie under the next check. A wrong index or offset then fails the plan, and never stores wrong bytes.
+ */
+import { crc32c } from '../base/addon/addon.ts';
+import { ByteReader, badFrame } from './byte-reader.ts';
+import { ByteWriter } from './byte-writer.ts';
+import { MAX_PACK_BYTES } from './pack.ts';
+import type { PackRange } from './ticket.ts';
+
+/** The most bytes of an encoded `PackPlan`: 7 MiB. */
+export const MAX_PLAN_BYTES = 7 * 1024 * 1024;
+const STEP = { literal: 0, command: 1, pack: 2, check: 3 } as const;
+
+/**
+ * Writes the plan for `PackStore.assemble`. Each call but `check` adds bytes at the end of the pack.
+ * @example const plan = new PackPlan(); plan.fromPack({ pack: 7, offset: 0, length: 4096 }); await packs.assemble(9, [plan.written()]);
+ * @throws RangeError for a number that does not fit its field.
+ */
+export class PackPlan {
+  readonly #writer = new ByteWriter(128);
+
+  /** These bytes travel in the plan. */
+  literal(bytes: Uint8Array): void {
+    this.#writer.u8(STEP.literal);
+    this.#writer.u32(bytes.length);
+    this.#writer.raw(bytes);
+  }
+
+  /** A part of the command in the committed entry `index`. The next `check` must cover it. */
+  fromCommand(index: number, offset: number, length: number): void {
+    this.#copy(STEP.command, index, offset, length);
+  }
+
+  /** A part of a stored pack. */
+  fromPack({ pack, offset, length }: PackRange): void {
+    this.#copy(STEP.pack, pack, offset, length);
+  }
+
+  /** The pack so far must end with these bytes, which no earlier check covers. Only their checksum travels. */
+  check(bytes: Uint8Array): void {
+    this.#writer.u8(STEP.check);
+    this.#writer.u32(bytes.length);
+    this.#writer.u32(crc32c(bytes, 0, bytes.length));
+  }
+
+  /** The encoded plan. */
+  written(): Uint8Array {
+    return this.#writer.written();
+  }
+
+  #copy(kind: number, source: number, offset: number, length: number): void {
+    this.#writer.u8(kind);
+    this.#writer.u64(source);
+    this.#writer.u32(offset);
+    this.#writer.u32(length);
+  }
+}
+
+/** `length` bytes at `offset` of a command or pack go to the offset `to` of the new pack. */
+export interface Copy {
+  readonly source: number;
+  readonly offset: number;
+  readonly length: number;
+  readonly to: number;
+}
+
+export interface PlanVisitor {
+  literal(bytes: Uint8Array, to: number): void;
+  command(copy: Copy): void;
+  pack(copy: Copy): void;
+  check(start: number, end: number, checksum: number): void;
+}
+
+/** Calls `visitor` for each step, and returns the size of the pack. Throws BAD_FRAME. */
+export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): number {
+  let size = 0;
+  let checkedTo = 0;
+  let uncheckedFrom = Number.POSITIVE_INFINITY;
+  const place = (length: number): number => {
+    if (length === 0 || size + length > MAX_PACK_BYTES)
+      throw badFrame('a step of a plan is empty, or leads beyond the largest pack');
+    size += length;
+    return size - length;
+  };
+  for (const reader = new ByteReader(plan); !reader.isAtEnd; ) {
+    const kind = reader.u8();
+    if (kind === STEP.literal) {
+      const bytes = reader.raw(reader.u32());
+      const to = place(bytes.length);
+      visitor.literal?.(bytes, to);
+    } else if (kind === STEP.check) {
+      const [start, checksum] = [size - reader.u32(), reader.u32()];
+      if (start < checkedTo || start > uncheckedFrom) throw badFrame('a check of a plan covers too much or too little');
+      [checkedTo, uncheckedFrom] = [size, Number.POSITIVE_INFINITY];
+      visitor.check?.(start, size, checksum);
+    } else if (kind === STEP.command) {
+      const copy = readCopy(reader, place);
+      uncheckedFrom = Math.min(uncheckedFrom, copy.to);
+      visitor.command?.(copy);
+    } else if (kind === STEP.pack) {
+      const copy = readCopy(reader, place);
+      visitor.pack?.(copy);
+    } else throw badFrame(`a plan has no step ${kind}`);
+  }
+  if (size === 0 || uncheckedFrom < size) throw badFrame('a plan is empty, or lacks its last check');
+  return size;
+}
+
+function readCopy(reader: ByteReader, place: (length: number) => number): Copy {
+  const source = reader.u64();
+  const offset = reader.u32();
+  const length = reader.u32();
+  return { source, offset, length, to: place(length) };
+}
