@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- follow`: how long after its writer has the answer a follower of a quiet log has a record, at each of
- * five workers. The leader sends the log to three others; the last reads it from a scribe. Writer and follower share this
+ * five workers. The leader sends the log to three others; the last gets only what is committed. Writer and follower share this
  * process and its clock, but no connection. A negative delay means that the follower was first.
  */
 

@@ -196,6 +196,8 @@ export interface WorkerOptions {
   readonly maxAppendBytes: number;
   /** Maximum number of learners that the leader sends the log to. Further learners read the log from scribes. */
   readonly maxFedLearners: number;
+  /** Further learners are sent committed batches at once while these have no more bytes than this between two heartbeats. */
+  readonly quietLogBytes: number;
   /** Maximum bytes of unapplied entries. Above this limit, proposals are refused and catch-up reads pause. */
   readonly maxUnappliedBytes: number;
 }

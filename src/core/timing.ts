@@ -103,6 +103,7 @@ const BOUNDS = {
   firstInflightBytes: MEBIBYTE,
   maxAppendBytes: MEBIBYTE,
   maxFedLearners: 3,
+  quietLogBytes: MEBIBYTE / 4,
   maxUnappliedBytes: 64 * MEBIBYTE,
 };
 

@@ -180,6 +180,7 @@ export function makePlan(seed: number, random: Random): Plan {
     worker: {
       ...workerOptions(random),
       maxFedLearners: [64, 1, 0][seed % 3] as number,
+      quietLogBytes: [0, 10_000, 1 << 18][Math.floor(seed / 3) % 3] as number,
       hearingMillis: seed % 2 === 0 ? 75 : 0,
     },
     scribeTimeoutMillis: null,
@@ -199,7 +200,7 @@ function chooseFaults(random: Random): ReadonlyMap<FaultKind, number> {
   return new Map(kinds.map((kind) => [kind, throttle * (0.5 + random.next())]));
 }
 
-function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | 'hearingMillis'> {
+function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | 'quietLogBytes' | 'hearingMillis'> {
   const tiny = random.chance(0.5);
   return {
     heartbeatMillis: 50,

@@ -8,11 +8,14 @@ import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, typ
 import type { Admission, ReadIndex } from './read-index.ts';
 import type { WorkerState } from './state.ts';
 
+/** A small append costs the leader about as much as so many bytes in a large one. */
+const APPEND_COST_BYTES = 4096;
+
 /**
  * What a leader knows about one follower (a scribe or a learner), and what it may send next. There are four modes:
  * `probe` searches for the last common entry, one message at a time. `replicate` streams entries within a bounded
  * window. `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * `relay` sends no entries: each heartbeat names a scribe from which this learner reads the log.
+ * `relay` sends entries only while the log is quiet: each heartbeat names a scribe from which this learner reads the rest.
  */
 class Progress {
   #mode: 'probe' | 'replicate' | 'fetch' | 'relay' = 'probe';
@@ -30,6 +33,8 @@ class Progress {
   /** True while the leader waits for this follower to answer, or to read missing log entries from a scribe. */
   waiting = false;
   fetchUpTo: Index = 0;
+  /** In `relay` mode: what the committed batches since the last heartbeat cost to send. */
+  relayCostBytes = 0;
   /** How many times the follower was told to read from a scribe. The count selects a different scribe each time. */
   fetches = 0;
   /** When the follower last made progress or was told to read from a scribe. After a timeout, it is told again. */
@@ -360,6 +365,7 @@ export class Followers {
     const { log, commit } = this.#state;
     if (!this.#state.linked(key) || this.#unadmitted.has(key)) return;
     if (progress.mode === 'relay') {
+      this.#sendIfQuiet(key, progress);
       if (commit > 0) this.#tellToFetch(key, progress, log.terms.idAt(commit));
       return;
     }
@@ -381,6 +387,21 @@ export class Followers {
       for (const batch of batches) bytes += batch.bytes.length;
       progress.sent(lastIndex(batches[batches.length - 1] as Batch), bytes);
     }
+  }
+
+  /** Whoever follows a quiet log at this learner should not wait for a heartbeat. A busy log stays the scribes' work. */
+  #sendIfQuiet(key: PeerKey, progress: Progress): void {
+    const { log, commit, options } = this.#state;
+    const sent = progress.next - 1;
+    if (progress.relayCostBytes >= options.quietLogBytes || !progress.hasSpace(options)) return;
+    // A learner that has acknowledged nothing may have another log, and one that reads from a scribe is behind.
+    if (progress.match === 0 || sent >= commit || sent < Math.max(log.base.index, progress.fetchUpTo)) return;
+    const batches = log.between(sent, commit);
+    const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
+    progress.relayCostBytes += APPEND_COST_BYTES + bytes;
+    if (progress.relayCostBytes > options.quietLogBytes) return;
+    this.#append(key, progress, batches, false);
+    progress.sent(commit, bytes);
   }
 
   /** Tell learners of a new commit index at once. Scribes learn it from the next append. */
@@ -409,6 +430,7 @@ export class Followers {
     for (const [key, progress] of this.#progress) {
       if (progress.mode === 'fetch') progress.waiting &&= now - progress.movedAt < options.electionTimeoutMinMillis;
       if (progress.mode === 'relay') progress.waiting = false;
+      progress.relayCostBytes = 0;
       this.supply(key, progress);
       if (progress.mode === 'relay' && progress.waiting) continue; // a message was just sent: no heartbeat is needed
       // Send heartbeats even on a busy link if leases are on: only an answer to a new heartbeat renews a lease (R22).

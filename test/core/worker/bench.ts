@@ -25,6 +25,7 @@ export const WORKER_OPTIONS: WorkerOptions = {
   firstInflightBytes: 1 << 20,
   maxAppendBytes: 1 << 20,
   maxFedLearners: 64,
+  quietLogBytes: 0,
   maxUnappliedBytes: 1 << 20,
 };
 

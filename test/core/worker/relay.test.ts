@@ -10,8 +10,14 @@ const HEARTBEAT_MILLIS = 50;
 
 /** A leader that feeds one learner; entry 1, its no-op, is committed. */
 class Leader extends Bench {
-  constructor(maxFedLearners = 1) {
-    super(0, { maxFedLearners, maxInflightBytes: 1 << 20, windowBytes: 1 << 20, maxUnappliedBytes: 1 << 20 });
+  constructor(maxFedLearners = 1, quietLogBytes = 0) {
+    super(0, {
+      maxFedLearners,
+      quietLogBytes,
+      maxInflightBytes: 1 << 20,
+      windowBytes: 1 << 20,
+      maxUnappliedBytes: 1 << 20,
+    });
     this.lead();
     this.durable(1);
   }
@@ -85,6 +91,25 @@ describe('a leader with many learners', () => {
     assert.equal(one.bytes, 100 * 100);
     assert.equal(many.bytes, one.bytes);
     assert.equal(many.messages - one.messages, 19 * 10);
+  });
+
+  test('§3: sends the others each commit of a quiet log at once, and leaves a busy one to the scribes', () => {
+    const leader = new Leader(0, 10_000);
+    leader.follow('far');
+    const acknowledge = (index: number) => leader.acknowledge(workerKey('far'), at(index, 1));
+    const bytesSentFor = (index: number): number => {
+      assert.deepEqual(to(leader.propose(index), 'far'), []);
+      return loadOf(leader.durable(index)).bytes;
+    };
+    acknowledge(1);
+    assert.deepEqual([2, 3, 4, 5].map(bytesSentFor), [100, 100, 0, 0]);
+    assert.equal(loadOf([leader.beat()]).bytes, 200);
+    acknowledge(5);
+    const busy = Array.from({ length: 95 }, (_, step) => bytesSentFor(6 + step));
+    assert.deepEqual([busy.filter((bytes) => bytes > 0), to(leader.beat(), 'far')], [[100], ['fetch']]);
+    acknowledge(100);
+    leader.beat();
+    assert.equal(bytesSentFor(101), 100);
   });
 
   test('§3: spreads the sources over the scribes', () => {

@@ -52,6 +52,7 @@ class Driven {
         clockDrift: 0.05,
         maxInflightMessages: 8,
         maxFedLearners: 4,
+        quietLogBytes: 0,
       },
       proposals: {
         baseBatchBytes: 1 << 16,

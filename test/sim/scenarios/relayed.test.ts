@@ -37,6 +37,7 @@ const leadMany = (seed: number, workers: number, cores: Cores): Scene<number> =>
         maxInflightBytes: 1 << 20,
         firstInflightBytes: 1 << 20,
         maxFedLearners: 1,
+        quietLogBytes: 0,
       },
     ),
     play,
