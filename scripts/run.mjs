@@ -19,6 +19,7 @@ const PROGRAMS = {
     ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],
     ['growing', 'bench/growing.js', 'what the disk gets of a growing log, and how fast, beside fio'],
     ['restore', 'bench/restore.js', 'how fast a new worker restores a snapshot'],
+    ['catch-up', 'bench/catch-up.js', 'how fast an old named log is read, and what that costs small appends'],
     ['follow', 'bench/follow.js', 'how long after its writer a follower of a quiet named log has a record'],
     ['typed', 'bench/typed.js', 'a typed state machine beside one of bytes, with a large state, and with idle timers'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],

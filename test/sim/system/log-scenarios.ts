@@ -114,3 +114,45 @@ export async function lostPacks(world: World): Promise<void> {
   demand(isRepaired, 'rot-never-repaired', () => `${stillCorrupt()} after a minute`);
   await judge(stage);
 }
+
+const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 20 * KIBIBYTE };
+const bulkRecord = (log: string, index: number): Buffer => Buffer.alloc(BULK.recordBytes, `${log}#${index};`);
+
+/** A worker sends each large record once to each scribe, and to no reader. Neither rot nor a firewall changes what is read. */
+export async function bulkLogs(world: World): Promise<void> {
+  const random = world.random.fork();
+  const packing = { packBytes: 1024 * KIBIBYTE, packMillis: 500 };
+  const cluster = new Cluster(world, NO_LEDGER, 1);
+  const machine = { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } };
+  cluster.workerOptions = { machine, snapshotLogBytes: 0 };
+  await cluster.format();
+  cluster.startAll();
+  const witness = new LogWitness(cluster);
+  const writer = await witness.connect('writer');
+  for (let index = 1; index <= BULK.records; index++) {
+    await Promise.all(BULK.logs.map((log) => writer.log(log).append(bulkRecord(log, index))));
+    await world.sleep(random.integer(0, 400));
+  }
+  await world.sleep(2000);
+  const readAs = async (name: string): Promise<void> => {
+    const reader = await witness.connect(name);
+    for (const log of BULK.logs) {
+      let count = 0;
+      for await (const { bytes } of reader.log(log).read())
+        demand(bulkRecord(log, ++count).equals(bytes), 'record-changed', () => `${log}#${count} for ${name}`);
+      demand(count === BULK.records, 'record-lost', () => `${name} reads ${count} records of ${log}`);
+    }
+  };
+  const demandSentTo = (name: string, maxShare: number): void => {
+    const sent = world.network.carried.get(`${cluster.workers[0]!.name} ${name}`) ?? Number.NaN;
+    const share = sent / (BULK.logs.length * BULK.records * BULK.recordBytes);
+    demand(share <= maxShare, 'bytes-sent-again', () => `the worker has sent ${name} ${share} times the records`);
+  };
+  await readAs('reader');
+  demandSentTo('reader', 0.05);
+  for (const { name } of cluster.scribes) demandSentTo(name, 1.1);
+  rotPacks({ world, random, cluster });
+  await readAs('unlucky');
+  for (const { name } of cluster.scribes) world.network.part(name, 'outsider');
+  await readAs('outsider');
+}

@@ -14,6 +14,12 @@ export interface SystemMutant {
   readonly patches: readonly Patch[];
 }
 
+const WRONG_ORIGIN = {
+  file: 'apps/logs/state/tiers/origins.js',
+  find: 'record.byteOffset - command.byteOffset',
+  replace: 'record.byteOffset - command.byteOffset - 1',
+};
+
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ZONE_MUTANTS,
   {
@@ -159,6 +165,30 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'record-lost',
     seed: 1,
     patches: [{ file: 'storage/packs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
+  },
+  {
+    name: 'a plan names the wrong place in a command, which only costs sending the records',
+    scenario: 'bulkLogs',
+    caughtBy: 'bytes-sent-again',
+    seed: 1,
+    patches: [WRONG_ORIGIN],
+  },
+  {
+    name: 'a scribe does not check what it has assembled',
+    scenario: 'bulkLogs',
+    caughtBy: 'record-changed',
+    seed: 1,
+    patches: [
+      WRONG_ORIGIN,
+      { file: 'node/scribe/packs/assembler.js', find: '!checks.every((holds) => holds())', replace: 'false' },
+    ],
+  },
+  {
+    name: 'nobody checks what is read with a ticket',
+    scenario: 'bulkLogs',
+    caughtBy: 'record-changed',
+    seed: 1,
+    patches: [{ file: 'wire/ticket.js', find: 'checkBlocks({', replace: 'void ({' }],
   },
   {
     name: 'a scribe drops log that is not archived',

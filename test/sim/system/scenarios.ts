@@ -7,7 +7,7 @@ import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } 
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { lostPacks, namedLogs } from './log-scenarios.ts';
+import { bulkLogs, lostPacks, namedLogs } from './log-scenarios.ts';
 import {
   begin,
   disturb,
@@ -450,6 +450,7 @@ export const SCENARIOS = {
   mixed,
   namedLogs,
   lostPacks,
+  bulkLogs,
   archive,
   archiveGaps,
   archiveLosses,
