@@ -9,7 +9,6 @@ namespace {
 
 constexpr uint64_t kDefaultScrubBytesPerSecond = 4 << 20;
 
-// Leaves a number as it is if `given` does not name it.
 // The start of `offered` if that is large enough, and otherwise new memory.
 Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t bytes) {
   if (!offered.IsTypedArray() || offered.As<Napi::TypedArray>().ByteLength() < bytes) {
@@ -19,6 +18,7 @@ Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t byt
   return Napi::Uint8Array::New(env, bytes, memory.ArrayBuffer(), memory.ByteOffset());
 }
 
+// Leaves a number as it is if `given` does not name it.
 Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint32_t* blocks_in_flight) {
   uint64_t bytes = *max_block_bytes;
   uint64_t blocks = *blocks_in_flight;

@@ -190,11 +190,6 @@ export class Connection {
     if (this.#closed === null) this.#link.send(encodeRequest({ kind: 'relay', request: 0, leader }));
   }
 
-  /** Bytes that have arrived, also those of an unfinished frame. */
-  get received(): number {
-    return this.#link.received;
-  }
-
   get isOpen(): boolean {
     return this.#closed === null;
   }
@@ -235,6 +230,12 @@ export class Connection {
   close(): void {
     this.#link.close(CLOSE_NORMAL, 'bye');
     this.#fail('the client was closed');
+  }
+
+  /** Also stops the answers that are on their way. */
+  abort(): void {
+    this.#link.abort();
+    this.#fail(`the link to ${this.address} was given up`);
   }
 
   /** Proposals are large, and every protocol has them, so they are not decoded to find that out. */

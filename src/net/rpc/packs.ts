@@ -1,6 +1,6 @@
 /** Stores packs (see wire/pack.ts) on a quorum of scribes and reads them from any, over links that stay open; and lists what the scribes have. */
 
-import { pause, systemClock } from '../../base/clock.ts';
+import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { ListedPack, PackCall } from '../../wire/object-protocol.ts';
 import {
@@ -74,6 +74,37 @@ async function upload(scribe: Peer, pack: number, pieces: Iterable<Uint8Array>, 
   await before;
 }
 
+/** Codes with which a scribe says that it cannot follow a plan. It would still take the bytes. */
+const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT', 'WRONG_PROTOCOL'];
+/** Once a quorum would take the bytes, the other scribes get this long to follow the plan. Their disks may hang. */
+const OTHERS_MILLIS = 2000;
+
+function assembleOn(scribes: readonly Peer[], quorum: number, call: PackCall): Promise<Gathered<Peer>> {
+  const [answers, failed]: [Peer[], { address: string; error: unknown }[]] = [[], []];
+  return new Promise((resolve) => {
+    let cancel = (): void => {};
+    const heard = (): void => {
+      if (answers.length + failed.length === quorum)
+        cancel = idleClock.setTimer(OTHERS_MILLIS, () => resolve({ answers, failed }));
+    };
+    const assemble = async (scribe: Peer): Promise<Peer> => {
+      await ask(scribe, call, 'packsNoted').catch((error: unknown) => {
+        if (isScriptoriumError(error) && NO_SOURCE.includes(error.code)) {
+          failed.push({ address: scribe.address, error });
+          heard();
+        }
+        throw error;
+      });
+      answers.push(scribe);
+      heard();
+      return scribe;
+    };
+    void askQuorum(scribes, quorum, assemble)
+      .then(resolve)
+      .finally(() => cancel());
+  });
+}
+
 class ScribePacks implements PackStore {
   readonly #access: Access;
   readonly #members: PackMembers;
@@ -116,7 +147,7 @@ class ScribePacks implements PackStore {
       throw new ScriptoriumError('TOO_LARGE', `a plan of ${bytes} bytes; the limit is ${MAX_PLAN_BYTES}`);
     const call = { kind: 'assemblePack', pack: id, plan: Buffer.concat(plans) } as const;
     const { scribes, quorum } = this.#current(this.#writes);
-    this.#checkQuorum(await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'packsNoted').then(() => scribe)));
+    this.#checkQuorum(await assembleOn(scribes, quorum, call));
   }
 
   /** The members may have changed meanwhile, and a copy on a scribe that has left is none. */

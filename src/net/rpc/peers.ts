@@ -77,14 +77,14 @@ export class Peer implements Callee {
     return this.#opened !== null;
   }
 
-  /** Bytes that have arrived on the open link. */
-  get received(): number {
-    return this.#opened?.received ?? 0;
-  }
-
   /** Opens the link before a call needs it. */
   async open(): Promise<void> {
     await this.#link();
+  }
+
+  /** Fails the calls that are under way, and stops their answers. A later call opens a new link. */
+  abort(): void {
+    this.#opened?.abort();
   }
 
   /** Calls are sent in their order, and never twice. Rejects with the server's error, UNREACHABLE or CONNECTION_LOST. */
@@ -497,15 +497,14 @@ const isPreferred = (source: Source): boolean =>
 
 /**
  * Resolves with the first success of `act`. Begins with `atOnce` sources: of the caller's zone, or else those that are expected to
- * answer first. If one fails or takes long, the next is asked; each only once. With `progressOf`, a source does not take long
- * while that count changes: where the caller's own link is the narrow one, a second answer would only slow down the first.
+ * answer first. If one fails or takes long, the next is asked; each only once.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],
   what: string,
   atOnce: number,
   act: (holder: Holder) => Promise<T>,
-  progressOf: (holder: Holder) => number = () => 0,
+  minWaitMillis = MIN_WAIT_MILLIS,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const untried = new Set(sources);
@@ -520,14 +519,9 @@ export function askAny<Holder extends Source, T>(
         .sort((one, other) => latencyOf(one).expectedMillis - latencyOf(other).expectedMillis);
       const source = able.find(isPreferred) ?? able[0];
       if (source !== undefined) start(source);
-      if (untried.size > 0) wait(source);
-    };
-    const wait = (source: Holder | undefined): void => {
-      const progress = source && progressOf(source);
+      if (untried.size === 0) return;
       const fastest = Math.min(...sources.map((one) => latencyOf(one).millis));
-      cancel = systemClock.setTimer(Math.max(MIN_WAIT_MILLIS, WAIT_FACTOR * fastest), () =>
-        (source && progressOf(source)) === progress ? askNext() : wait(source),
-      );
+      cancel = systemClock.setTimer(Math.max(minWaitMillis, WAIT_FACTOR * fastest), askNext);
     };
     const start = (source: Holder): void => {
       untried.delete(source);

@@ -5,7 +5,6 @@
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { PACK_BLOCK_BYTES } from '../../wire/pack.ts';
 import {
   blocksTouchedBy,
   checkedBytesOf,
@@ -75,6 +74,8 @@ export class ReadWindow {
 
 /** The first link is waited for this long. If it fails to come, later reads do not wait at all. */
 const FIRST_LINK_MILLIS = 500;
+/** Longer than between servers: where the client's own link is the narrow one, a second answer only slows down the first. */
+const SECOND_SCRIBE_MILLIS = 1000;
 const REDIAL_MILLIS = 10_000;
 /** A scribe has room for a limited number of clients, so links are given back after one to two times this without a read. */
 const IDLE_MILLIS = 15_000;
@@ -83,6 +84,8 @@ export class TicketReader {
   readonly #access: Access;
   readonly #peers: Peers;
   readonly #window = new ReadWindow();
+  /** Those who owe an answer, once for each. */
+  readonly #asked: Peer[] = [];
   readonly #dialledAt = new WeakMap<Peer, number>();
   #firstLink = Promise.resolve();
   #isCutOff = false;
@@ -95,26 +98,36 @@ export class TicketReader {
     this.#peers = new Peers(access);
   }
 
-  /** Resolves with the checked bytes of each range. `isWanted` is asked when the turn of this read has come. */
+  /** Resolves with the checked bytes of each range. No scribe is asked once `isWanted` returns false. */
   async read(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array[]> {
     const { ranges, scribes } = TICKET.decode(ticket);
     const macs = new Map(scribes.map(({ address, mac }) => [address, mac]));
     const peers = this.#peers.at([...macs.keys()]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array[]> => {
-      const { bytes } = await ask(scribe, { kind: 'readRanges', ranges, mac: macs.get(scribe.address)! }, 'packRanges');
+      if (!isWanted()) return [];
+      const call = { kind: 'readRanges', ranges, mac: macs.get(scribe.address)! } as const;
+      this.#asked.push(scribe);
+      const { bytes } = await ask(scribe, call, 'packRanges').finally(() =>
+        this.#asked.splice(this.#asked.indexOf(scribe), 1),
+      );
       return slotsOf(ranges, bytes).map((slot) => checkedBytesOf(this.#access.clusterId, slot));
     };
     this.#reading++;
     this.#closeWhenIdle();
     try {
       await this.#reach(peers);
-      return await this.#window.run(blocksTouchedBy(ranges), async () =>
-        isWanted() ? await askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, progressOf) : [],
+      return await this.#window.run(blocksTouchedBy(ranges), () =>
+        askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, SECOND_SCRIBE_MILLIS),
       );
     } finally {
       this.#reading--;
       this.#hasRead = true;
     }
+  }
+
+  /** Call this when a read has taken too long. Late answers would take the bandwidth that reading through a worker needs. */
+  abort(): void {
+    for (const scribe of this.#asked) scribe.abort();
   }
 
   close(): void {
@@ -146,9 +159,6 @@ export class TicketReader {
 }
 
 const isOpen = (scribe: Peer): boolean => scribe.isOpen;
-
-/** In blocks, because a scribe whose disk hangs still answers pings. */
-const progressOf = ({ received }: Peer): number => Math.floor(received / PACK_BLOCK_BYTES);
 
 /** Dials all. Resolves when one is open, when all have failed, or after FIRST_LINK_MILLIS. */
 function firstLinkTo(scribes: readonly Peer[]): Promise<void> {

@@ -219,6 +219,7 @@ export class Client implements LogService {
     this.#checkOpen();
     checkBytes('a ticket', ticket);
     return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
+      call.ended = () => systemClock.now() >= call.deadlineAt && this.#tickets.abort();
       this.#tickets
         .read(ticket, () => !call.settled)
         .then(

@@ -419,6 +419,14 @@ describe('a reader with tickets', () => {
     assert.ok(world.packs.ticketsRead >= before + 2);
   });
 
+  test('gets no larger a first page than a worker would send', async (context) => {
+    const { world, log } = await written(context);
+    const read = context.mock.method(world.packs, 'read');
+    await log.read().next();
+    const bytes = read.mock.calls.reduce((sum, call) => sum + call.arguments[2], 0);
+    assert.ok(world.packs.ticketsRead > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
+  });
+
   test('is not sent to the scribes for a part of an extent', async (context) => {
     const { world, log } = await written(context);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
@@ -468,6 +476,9 @@ describe('what the scribes are sent for a pack', () => {
 
   for (const [loss, lose] of Object.entries({
     'they have dropped the log': (world: PackedLogs) => world.packs.log.clear(),
+    'one is full, and the others have dropped the log': (world: PackedLogs) => {
+      world.packs.assemble = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'a: full; b: gone; c: gone'));
+    },
     'the leader has them from a snapshot': (world: PackedLogs) => world.failOver(),
   }))
     test(`is the records if ${loss}, and that is no error`, async (context) => {

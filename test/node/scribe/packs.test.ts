@@ -1,10 +1,11 @@
 /** Packs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
 
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { closeSync, openSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -364,6 +365,27 @@ describe('tickets', { concurrency: true }, () => {
     await assert.rejects(Promise.race([client.readRanges(ticket), new Promise(setImmediate)]), { code: 'UNREACHABLE' });
   });
 
+  test('a read that misses its deadline ends the link, so that no late answer takes the bandwidth', async (context) => {
+    const { ticketFor, on, read, client } = await startReader(context);
+    const { ranges, scribes } = TICKET.decode(await ticketFor([ALL_OF_SMALL], on([0])));
+    const toScribe = connect(Number(scribes[0]!.address.split(':')[1]), '127.0.0.1').on('error', () => {});
+    const proxy = createServer().listen(0, '127.0.0.1');
+    context.after(() => void [proxy.close(), toScribe.destroy()]);
+    proxy.once('connection', (socket) =>
+      socket
+        .on('error', () => {})
+        .pipe(toScribe)
+        .pipe(socket),
+    );
+    await once(proxy, 'listening');
+    const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const ticket = TICKET.encode({ ranges, scribes: [{ ...scribes[0]!, address }] });
+    await until('a link', () => read(ticket).catch(() => undefined));
+    toScribe.unpipe();
+    await assert.rejects(client.readRanges(ticket, { deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
+    await assert.rejects(read(ticket), { code: 'UNREACHABLE' });
+  });
+
   test('a key is accepted for 30 to 60 s after it was given out', () => {
     let now = 0;
     const keys = new TicketKeys({ now: () => now });
@@ -419,6 +441,21 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
     await shows({ held: 2 });
     const whole = Buffer.concat(expected);
     for (const number of all) same(await on([number]).read(2, 0, whole.length), whole);
+  });
+
+  test('fail without waiting for a scribe that hangs, if the others would take the bytes', async (context) => {
+    const { all, on, shows, fileOf, nodes } = await startScribes(context);
+    await on(all).write(1, [SMALL]);
+    await shows({ held: 1 });
+    for (const number of [1, 2]) rmSync(fileOf(number, 1));
+    execFileSync('mkfifo', [fileOf(2, 1)]); // to open it blocks until somebody writes
+    const error = await on(all)
+      .assemble(2, [planOf((plan) => plan.fromPack({ pack: 1, offset: 0, length: 9 }))])
+      .catch((it) => it);
+    const writer = openSync(fileOf(2, 1), 'r+');
+    rmSync(fileOf(2, 1));
+    closeSync(writer);
+    assert.deepEqual([error.code, error.message.includes(nodes[2]!.address)], ['CORRUPT', false]);
   });
 
   test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {

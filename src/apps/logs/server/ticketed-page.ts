@@ -14,7 +14,8 @@ export async function ticketedPage(packs: PackStore, page: PackedPage, query: Re
   if (extents.length === 0 || bytes < MIN_MEAN_BYTES * extents.length) return null;
   const tickets = await Promise.all(requestsFor(extents).map((ranges) => packs.ticketFor(ranges)));
   if (!tickets.every((ticket) => ticket !== null)) return null;
-  const tail = extents.length === page.extents.length ? page.tail : new Uint8Array(0);
+  const tail =
+    extents.length === page.extents.length && bytes + page.tail.length <= PAGE_BYTES ? page.tail : new Uint8Array(0);
   return encodeTicketedPage({ tickets, extents, head: page.head, tail });
 }
 
@@ -28,7 +29,8 @@ function wantedOf(
   const wanted: Extent[] = [];
   let bytes = 0;
   for (const extent of extents) {
-    if (bytes >= ticketBytes || extent.firstIndex + extent.count > end || extent.count > limit) break;
+    if (bytes > 0 && bytes + extent.bytes > ticketBytes) break;
+    if (extent.firstIndex + extent.count > end || extent.count > limit) break;
     wanted.push(extent);
     bytes += extent.bytes;
   }

@@ -159,9 +159,8 @@ export class PackBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await packs.assemble(pack, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      throw !isScriptoriumError(cause) || cause.code === 'NO_SPACE'
-        ? cause
-        : new NotAssembled(cause.message, { cause });
+      // Whatever the code says: it is that of one scribe, and the others may only lack a source.
+      throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
 }
