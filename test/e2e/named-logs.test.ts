@@ -6,8 +6,12 @@ import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { parseDeadLetter } from '../../src/apps/logs/format/dead-letter.ts';
 import { encodeRead } from '../../src/apps/logs/format/queries.ts';
 import { isScriptoriumError } from '../../src/base/errors.ts';
+import { withConnection } from '../../src/net/rpc/status-queries.ts';
+import { openSecurity } from '../../src/net/security.ts';
 import { Client } from '../../src/node/client/client.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { ANY_CLUSTER } from '../../src/wire/handshake.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { budget } from '../harness/tier.ts';
 
@@ -134,3 +138,34 @@ test('a link that is full of waiting reads still takes appends', () =>
     await new NamedLogs(client, { deadlineMillis }).log('a').append(Buffer.from('woken'));
     assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));
+
+test("with a client's certificate, packs are read from the scribes with a ticket, and in no other way", (context) => {
+  const workerFlags = ['--machine-options', JSON.stringify({ packing: { packMillis: 200 } })];
+  return Cluster.with(
+    { scribes: 1, workers: 1, tls: true, machine: 'scriptorium/logs', workerFlags },
+    async (cluster) => {
+      const tls = await cluster.certify('client', 'reader');
+      await using client = await Client.connect({ workers: [(await cluster.leader()).address], tls });
+      const { mock } = context.mock.method(client, 'readRanges');
+      const log = new NamedLogs(client, { deadlineMillis: 60_000 }).log('large');
+      const records = Array.from({ length: 12 }, (_, number) => Buffer.alloc(700_000, `record ${number}`));
+      for (const record of records) await log.append(record);
+      await until('a read from the scribe', async () => {
+        let count = 0;
+        for await (const { bytes } of log.read()) assert.ok(records[count++]!.equals(bytes));
+        assert.equal(count, records.length);
+        return await mock.calls.at(-1)?.result?.catch(() => undefined);
+      });
+      const { security, release } = await openSecurity(tls);
+      await withConnection(cluster.scribes[0]!.address, { clusterId: ANY_CLUSTER, security }, async (scribe) => {
+        for (const call of [
+          { kind: 'askTicketKey' },
+          { kind: 'readPack', pack: 1, block: 0, blocks: 1 },
+          { kind: 'readRanges', ranges: [{ pack: 1, offset: 0, length: 1 }], mac: new Uint8Array(32) },
+          { kind: 'assemblePack', pack: 1, plan: new Uint8Array(0) },
+        ] as const)
+          await assert.rejects(scribe.call(call), { code: 'FORBIDDEN' });
+      }).finally(release);
+    },
+  );
+});
