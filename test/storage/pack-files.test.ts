@@ -1,6 +1,8 @@
 /** The files of packs are written as committed, and no wrong bit in them goes unnoticed. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { constants, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import {
@@ -75,3 +77,31 @@ test('the size of a pack follows from that of its file', () => {
   for (const size of [1, PACK_BLOCK_BYTES - 1, PACK_BLOCK_BYTES, PACK_BLOCK_BYTES + 1, MAX_PACK_BYTES])
     assert.equal(sizeInFile(trailerOffset(size) + TRAILER_BYTES), size);
 });
+
+for (const sectorBytes of [16 * 1024, 2 ** 30])
+  test(`a pack is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
+    const { files, path } = await stored();
+    const handle = await openFile(path);
+    const prototype = Object.getPrototypeOf(handle);
+    await handle.close();
+    for (const name of ['read', 'write']) {
+      const real = prototype[name];
+      context.mock.method(
+        prototype,
+        name,
+        async function (this: FileHandle, ...given: [Uint8Array, number, number, number]) {
+          const flags = Number.parseInt(
+            /flags:\s*(\d+)/.exec(readFileSync(`/proc/self/fdinfo/${this.fd}`, 'latin1'))![1]!,
+            8,
+          );
+          if ((flags & constants.O_DIRECT) !== 0 && (given[2] | given[3]) % sectorBytes !== 0)
+            throw Object.assign(new Error('misaligned'), { code: 'EINVAL' });
+          return await real.apply(this, given);
+        },
+      );
+    }
+    const bytes = randomBytes(1_200_001);
+    await files.store(NAME.id, pieces(bytes));
+    assert.ok(bytes.equals(checkPiece(NAME, await files.read(NAME.id, 0, 128)).data));
+    await files.verify(NAME.id);
+  });

@@ -74,15 +74,21 @@ export class OpenPacks {
     return await this.#use(layout, async ({ end }) => end);
   }
 
-  async #use<T>(layout: PackLayout, read: (pack: OpenPack) => Promise<T>): Promise<T> {
+  async #use<T>(
+    layout: PackLayout,
+    read: (pack: OpenPack) => Promise<T>,
+    flags: number = constants.O_DIRECT,
+  ): Promise<T> {
     const { path } = layout;
-    const shared = this.#kept.get(path) ?? this.#keep(layout);
+    const shared = this.#kept.get(path) ?? this.#keep(layout, flags);
     shared.users++;
     try {
       return await read(await shared.opened);
     } catch (error) {
       void this.close(path);
-      throw error;
+      // Any read may be the first that a device with larger sectors refuses.
+      if (flags === 0 || !refusesDirectIo(error)) throw error;
+      return await this.#use(layout, read, 0);
     } finally {
       void release(shared);
     }
@@ -101,13 +107,10 @@ export class OpenPacks {
     await Promise.all([...this.#kept.keys()].map((path) => this.close(path)));
   }
 
-  #keep(layout: PackLayout): Shared {
+  #keep(layout: PackLayout, flags: number): Shared {
     const [oldest] = this.#kept.keys();
     if (this.#kept.size >= MAX_OPEN) void this.close(oldest!);
-    const opened = openPack(layout, constants.O_DIRECT).catch((error: unknown) =>
-      refusesDirectIo(error) ? openPack(layout, 0) : Promise.reject(error),
-    );
-    const shared = { opened, users: 1 };
+    const shared = { opened: openPack(layout, flags), users: 1 };
     this.#kept.set(layout.path, shared);
     this.#cancelClose ??= idleClock.setTimer(OPEN_MILLIS, () => void this.closeAll());
     return shared;
