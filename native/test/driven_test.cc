@@ -69,7 +69,8 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
   for (const uint64_t blocks : {1, 2}) {
     while (journal.stats().blocks < blocks) {
       pollfd ready{journal.event_descriptor(), POLLIN, 0};
-      CHECK(poll(&ready, 1, 10'000) == 1);
+      // The journal's timer reaps its own write if that has completed already. The ring then signals nothing.
+      CHECK(poll(&ready, 1, 10'000) == 1 || journal.stats().blocks >= blocks);
       journal.Drive(false);
     }
   }
