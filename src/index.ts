@@ -54,7 +54,14 @@ export type {
 } from './net/status/status.ts';
 export type { SpareState, SparesStatus } from './net/status/zones.ts';
 export { Client, type ClientOptions } from './node/client/client.ts';
-export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type {
+  Applied,
+  AppliedBatch,
+  BodyOptions,
+  CallOptions,
+  LogService,
+  ProposeOptions,
+} from './node/client/log-service.ts';
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';

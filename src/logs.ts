@@ -22,4 +22,11 @@ export type { LogRecord, LogStatus } from './apps/logs/format/queries.ts';
 export type { Retention } from './apps/logs/format/tiers.ts';
 export { NAMED_LOGS } from './apps/logs/module.ts';
 export * from './base/errors.ts';
-export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type {
+  Applied,
+  AppliedBatch,
+  BodyOptions,
+  CallOptions,
+  LogService,
+  ProposeOptions,
+} from './node/client/log-service.ts';

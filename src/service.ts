@@ -7,13 +7,39 @@
 // The contracts
 
 export { type Logger, silentLogger } from './base/log.ts';
-export type { ArchiveSetting, Batch, BatchKind, Index, SnapshotBase, Swap, Term } from './core/types.ts';
+export type {
+  ArchiveSetting,
+  Batch,
+  BatchKind,
+  BulkKind,
+  Index,
+  PackRange,
+  SnapshotBase,
+  Swap,
+  Term,
+} from './core/types.ts';
 export type { PackStore } from './net/rpc/packs.ts';
 export type { WorkerStatus } from './net/status/status.ts';
-export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type {
+  Applied,
+  AppliedBatch,
+  BodyOptions,
+  CallOptions,
+  LogService,
+  ProposeOptions,
+} from './node/client/log-service.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
-export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerContext } from './node/worker/service.ts';
+export type { PackLimits } from './node/worker/proposals/open-pack.ts';
+export type {
+  BodyPolicy,
+  Caller,
+  ColdTier,
+  Service,
+  ServiceFactory,
+  StoredHistory,
+  WorkerContext,
+} from './node/worker/service.ts';
 
 // What a service tells of itself
 
@@ -36,11 +62,11 @@ export {
 // Errors and limits
 
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
-export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
-export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/pack.ts';
+export { FULL_SHARE, MAX_BODY_BYTES, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
+export { BLOB_BLOCK_BYTES } from './wire/blob.ts';
+export { MAX_LATER_PACKS, MAX_PACK_BYTES, type PackCatalog, type Span, spansOf } from './wire/pack.ts';
 export { MAX_PLAN_BYTES, PackPlan } from './wire/pack-plan.ts';
 export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';
-export type { PackRange } from './wire/ticket.ts';
 
 // Bytes
 
@@ -53,6 +79,7 @@ export * as codec from './wire/codec.ts';
 
 export { onAbort } from './base/abort.ts';
 export { type Clock, idleClock, pause, setStallAwareTimeout, systemClock } from './base/clock.ts';
+export { Semaphore } from './base/concurrency.ts';
 export { PeriodicTask } from './base/periodic-task.ts';
 export { random, randomHex } from './base/random.ts';
 

@@ -1,4 +1,5 @@
 // The functions that JavaScript calls in the native addon. They check arguments, convert values and call the engine.
+#include <fcntl.h>
 #include <malloc.h>
 #include <napi.h>
 
@@ -12,9 +13,11 @@
 #include "addon/addon_tls.h"
 #include "addon/addon_values.h"
 #include "addon/memory_holder.h"
+#include "addon/read_at.h"
 #include "addon/tcp_counts.h"
 #include "base/boot_clock.h"
 #include "base/crc32c.h"
+#include "base/little_endian.h"
 #include "tools/probe_disk.h"
 
 namespace scriptorium::addon {
@@ -31,6 +34,32 @@ Napi::Value Crc32cOf(const Napi::CallbackInfo& info) {
   }
   const size_t from = start.value();
   return Napi::Number::New(info.Env(), Crc32c(bytes.value().data() + from, end.value() - from));
+}
+
+// Cuts `data` into equal blocks, one for each u32 of `sums`, and writes their checksums there.
+Napi::Value SumBlocks(const Napi::CallbackInfo& info) {
+  Result<std::span<const uint8_t>> data = ToBytes(info[0], "data"), sums = ToBytes(info[1], "sums");
+  if (!data.ok() || !sums.ok()) return Throw(info.Env(), data.ok() ? sums.status() : data.status());
+  const size_t blocks = sums.value().size() / sizeof(uint32_t);
+  for (size_t block = 0; block < blocks; ++block) {
+    const size_t bytes = data.value().size() / blocks;
+    uint8_t* sum = const_cast<uint8_t*>(sums.value().data()) + block * sizeof(uint32_t);
+    Store<uint32_t>(sum, Crc32c(data.value().data() + block * bytes, bytes));
+  }
+  return info.Env().Undefined();
+}
+
+// Node.js has no fallocate(2).
+Napi::Value Allocate(const Napi::CallbackInfo& info) {
+  Result<uint64_t> descriptor = ToInteger(info[0], "descriptor"), bytes = ToInteger(info[1], "bytes");
+  if (!descriptor.ok() || !bytes.ok()) return Rejected(info.Env(), bytes.ok() ? descriptor.status() : bytes.status());
+  return Task::Start(
+      info.Env(),
+      [descriptor = static_cast<int>(descriptor.value()), bytes = static_cast<off_t>(bytes.value())] {
+        const int error = posix_fallocate(descriptor, 0, bytes);
+        return error == 0 ? Status() : FromErrno(error, "fallocate", "the reserve");
+      },
+      [](Napi::Env env) -> Napi::Value { return env.Undefined(); });
 }
 
 Result<Id128> ToIdOrChance(const Napi::Value& value, const char* name) {
@@ -194,6 +223,9 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["makeTlsContext"] = Napi::Function::New<MakeTlsContext>(env, "makeTlsContext");
   exports["whyNoNativeTls"] = Napi::Function::New<WhyNoNativeTls>(env, "whyNoNativeTls");
   exports["crc32c"] = Napi::Function::New<Crc32cOf>(env, "crc32c");
+  exports["sumBlocks"] = Napi::Function::New<SumBlocks>(env, "sumBlocks");
+  exports["readAt"] = Napi::Function::New<ReadAt>(env, "readAt");
+  exports["allocate"] = Napi::Function::New<Allocate>(env, "allocate");
   exports["format"] = Napi::Function::New<Format>(env, "format");
   exports["probeDisk"] = Napi::Function::New<Probe>(env, "probeDisk");
   exports["planRepair"] = Napi::Function::New<Plan>(env, "planRepair");

@@ -406,7 +406,7 @@ Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   if (!from.ok()) return Throw(env, from.status());
   Result<uint64_t> max_bytes = ToInteger(info[2], "maxBytes");
   if (!max_bytes.ok()) return Throw(env, max_bytes.status());
-  Result<ReadPlan> plan = journal_->PlanRead(sublog.value(), from.value(), max_bytes.value());
+  Result<ReadPlan> plan = journal_->PlanRead(sublog.value(), from.value(), max_bytes.value(), info[4].ToBoolean());
   if (!plan.ok()) return Rejected(env, plan.status());
   Napi::Uint8Array bytes = MemoryFor(env, info[3], plan.value().bytes);
   // The allocation fails while the JavaScript thread is being terminated. Nobody waits for the result then.
@@ -428,6 +428,28 @@ Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
     WakeUp();
   });
   return promise;
+}
+
+Napi::Value NativeJournal::FindBulk(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  if (!CheckOpen(env)) return env.Undefined();
+  uint64_t given[3];
+  for (size_t at = 0; at < std::size(given); ++at) {
+    Result<uint64_t> number = ToInteger(info[at], "each argument");
+    if (!number.ok()) return Throw(env, number.status());
+    given[at] = number.value();
+  }
+  const std::optional<BatchEntry> entry = journal_->FindBulk(given[0], given[1], given[2]);
+  if (!entry) return env.Undefined();
+  Napi::Object found = Napi::Object::New(env);
+  found["index"] = ToNumber(env, entry->first_index);
+  found["segment"] = ToNumber(env, entry->segment);
+  found["position"] = ToNumber(env, entry->offset);
+  return found;
+}
+
+void NativeJournal::GiveUpFreeSegments(const Napi::CallbackInfo& info) {
+  if (CheckOpen(info.Env())) journal_->GiveUpFreeSegments();
 }
 
 Napi::Value NativeJournal::SublogState(const Napi::CallbackInfo& info) {

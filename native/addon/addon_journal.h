@@ -48,6 +48,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::Read>("read"),
                         InstanceMethod<&NativeJournal::SublogState>("sublog"),
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
+                        InstanceMethod<&NativeJournal::FindBulk>("findBulk"),
+                        InstanceMethod<&NativeJournal::GiveUpFreeSegments>("giveUpFreeSegments"),
                         InstanceMethod<&NativeJournal::Repair>("repair"),
                         InstanceMethod<&NativeJournal::Damage>("damage"),
                         InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"),
@@ -148,6 +150,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call);
   Napi::Value Read(const Napi::CallbackInfo& info);
   Napi::Value SublogState(const Napi::CallbackInfo& info);
+  Napi::Value FindBulk(const Napi::CallbackInfo& info);
+  void GiveUpFreeSegments(const Napi::CallbackInfo& info);
   Napi::Value Sublogs(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);
   Napi::Value Damage(const Napi::CallbackInfo& info);

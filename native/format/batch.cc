@@ -39,7 +39,31 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   return header;
 }
 
+bool HasSoundPlace(const uint8_t* batch) {
+  return Load<uint32_t>(batch + kPlaceOffset + kPlaceBytes) == Crc32c(batch + kPlaceOffset, kPlaceBytes);
+}
+
 }  // namespace
+
+bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
+  constexpr uint64_t kBlockBytes = 4096, kSumBytes = 4, kMaxPackBytes = 64 << 20;
+  if (header.count != 1 || header.bytes() < kStubBytes || !HasSoundPlace(batch.data())) return false;
+  if (Load<uint32_t>(&batch[kBatchHeaderBytes]) != header.bytes() - kPlaceOffset) return false;
+  const uint64_t pack = Load<uint64_t>(&batch[kPlaceOffset]);
+  const uint64_t offset = Load<uint32_t>(&batch[kPlaceOffset + 8]), length = Load<uint32_t>(&batch[kPlaceOffset + 12]);
+  if (pack > kMaxInteger || offset + length > kMaxPackBytes) return false;
+  if (header.kind == kBatchPlan) return header.bytes() == kStubBytes + length;
+  return (offset | length) % kBlockBytes == 0 &&
+         header.bytes() == kStubBytes + length + length / kBlockBytes * kSumBytes;
+}
+
+bool MakeStub(std::span<uint8_t> start) {
+  uint8_t* at = start.data();
+  if (Load<uint32_t>(at + 52) != Crc32c(at, 52) || !IsBulk(at[5]) || !HasSoundPlace(at)) return false;
+  Store<uint32_t>(at + 44, kStubBytes - kBatchHeaderBytes);
+  Store<uint32_t>(at + kBatchHeaderBytes, kStubBytes - kPlaceOffset);
+  return FinishBatch(start).ok();
+}
 
 Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes) {
   if (bytes.size() < kBatchHeaderBytes) return Bad("shorter than its header");

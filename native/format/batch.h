@@ -22,7 +22,16 @@ inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 inline constexpr uint8_t kBatchCommand = 1;
 inline constexpr uint8_t kBatchConfiguration = 2;
 inline constexpr uint8_t kBatchSynthetic = 5;
-inline constexpr uint8_t kBatchLastKind = 5;
+inline constexpr uint8_t kBatchBody = 6;
+inline constexpr uint8_t kBatchPlan = 7;
+inline constexpr uint8_t kBatchLastKind = 7;
+
+// Bulk batches hold bytes that only scribes need (src/wire/batch/bulk.ts). Their one entry begins with a place, which
+// has a checksum of its own. Such a batch that ends after the place is a stub.
+constexpr bool IsBulk(uint8_t kind) { return kind == kBatchBody || kind == kBatchPlan; }
+inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
+inline constexpr size_t kPlaceBytes = 16;
+inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;
 
 // This timestamp marks a batch whose content was lost through disk damage.
 inline constexpr uint64_t kLostTime = UINT64_MAX;
@@ -53,6 +62,12 @@ Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes);
 
 // Adds the checksums to the batch at the start of `bytes`. The caller must have filled in all other header fields.
 Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes);
+
+// True if a bulk batch has a sound place, and all the bytes that this announces.
+bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch);
+
+// Turns the first kStubBytes of a bulk batch into its stub. Returns false if they are damaged.
+bool MakeStub(std::span<uint8_t> start);
 
 // Writes a header that marks a damaged batch as lost. The checksum is wrong on purpose, so readers reject the batch.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);

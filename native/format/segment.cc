@@ -62,6 +62,8 @@ std::optional<uint64_t> ParseNumberedName(const std::string& name, const std::st
 
 std::string SegmentName(uint64_t number) { return kSegmentPrefix + HexNumber(number) + kSegmentSuffix; }
 
+std::string KeptSegmentName(uint64_t number) { return "kept-" + HexNumber(number) + kSegmentSuffix; }
+
 std::optional<uint64_t> ParseSegmentName(const std::string& name) {
   return ParseNumberedName(name, kSegmentPrefix, kSegmentSuffix);
 }

@@ -53,6 +53,9 @@ std::string HexNumber(uint64_t number);
 std::optional<uint64_t> ParseNumberedName(const std::string& name, const std::string& prefix,
                                           const std::string& suffix);
 std::string SegmentName(uint64_t number);
+// If a file of this name exists when the journal is done with a segment, the segment takes its place, unchanged. The
+// journal's owner makes an empty one to keep a segment (src/storage/blobs/kept-segments.ts).
+std::string KeptSegmentName(uint64_t number);
 std::optional<uint64_t> ParseSegmentName(const std::string& name);
 // Returns the numbers of the segments among these file names, in ascending order.
 std::vector<uint64_t> SegmentNumbers(const std::vector<std::string>& names);

@@ -10,6 +10,11 @@ namespace {
 
 std::string Number(uint64_t number) { return std::to_string(number); }
 
+BatchEntry EntryOf(const BatchHeader& batch, Position at) {
+  const auto bytes = static_cast<uint32_t>(batch.bytes());
+  return {batch.first_index, at.segment, at.offset, bytes, IsBulk(batch.kind) && bytes >= kStubBytes};
+}
+
 }  // namespace
 
 Status Sublog::CheckAppend(const BatchHeader& batch) const {
@@ -25,7 +30,7 @@ Status Sublog::CheckAppend(const BatchHeader& batch) const {
 }
 
 void Sublog::ApplyAppend(const BatchHeader& batch, Position at) {
-  batches_.push_back({batch.first_index, at.segment, at.offset, static_cast<uint32_t>(batch.bytes())});
+  batches_.push_back(EntryOf(batch, at));
   Keep(batches_.back());
   if (term_runs_.empty() || term_runs_.back().term != batch.term) term_runs_.push_back({batch.term, batch.first_index});
   if (batch.kind == kBatchConfiguration) configurations_.push_back(batch.first_index);
@@ -135,7 +140,7 @@ Status Sublog::CheckMove(const BatchHeader& batch) const {
 void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   const size_t found = Find(std::max(batch.first_index, log_start_.index + 1));
   BatchEntry& entry = batches_[found];
-  const BatchEntry moved{batch.first_index, at.segment, at.offset, static_cast<uint32_t>(batch.bytes())};
+  const BatchEntry moved = EntryOf(batch, at);
   Keep(moved);
   Forget(entry);
   damaged_.erase(batch.first_index);

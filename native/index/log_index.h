@@ -32,6 +32,7 @@ struct BatchEntry {
   uint32_t segment;  // Segment number; 0 while recovery has not found the batch in any segment.
   uint32_t offset;
   uint32_t bytes;
+  bool is_bulk = false;
 
   bool hole() const { return segment == 0; }
 };

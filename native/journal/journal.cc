@@ -272,7 +272,7 @@ std::vector<DamagedRange> Journal::Damage() const {
   return index_.Damage();
 }
 
-Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes) const {
+Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs) const {
   const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
   const Sublog& log = index_.Find(sublog);
@@ -280,6 +280,9 @@ Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t 
     return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
                                         std::to_string(log.log_start().index));
   }
+  // Each stub takes an access to the disk, so it counts for more than its size.
+  constexpr size_t kStubCostBytes = 16 << 10;
+  size_t cost_bytes = 0;
   ReadPlan plan;
   if (from_index <= log.tail().index) {
     for (size_t at = log.Find(from_index); at < log.batches().size(); ++at) {
@@ -292,15 +295,31 @@ Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t 
       }
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
-      if (!plan.pieces.empty() && plan.bytes + entry.bytes > max_bytes) break;
-      plan.pieces.push_back({sublog, entry.first_index, entry.segment, entry.offset, entry.bytes});
-      plan.bytes += entry.bytes;
+      const bool as_stub = as_stubs && entry.is_bulk;
+      const ReadPlan::Piece piece{sublog, entry.first_index, entry.segment, entry.offset, entry.bytes, as_stub};
+      cost_bytes += as_stub ? kStubCostBytes : entry.bytes;
+      if (!plan.pieces.empty() && cost_bytes > max_bytes) break;
+      plan.pieces.push_back(piece);
+      plan.bytes += piece.read_bytes();
     }
   }
   if (plan.pieces.empty()) {
     return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not there yet, or not yet durable");
   }
   return plan;
+}
+
+std::optional<BatchEntry> Journal::FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const {
+  std::lock_guard lock(mutex_);
+  const Sublog& log = index_.Find(sublog);
+  const uint64_t from = std::max(from_index, log.log_start().index + 1);
+  if (from > log.tail().index) return std::nullopt;
+  for (size_t at = log.Find(from); at < log.batches().size(); ++at) {
+    const BatchEntry& entry = log.batches()[at];
+    if (entry.first_index > to_index) break;
+    if (entry.is_bulk) return entry;
+  }
+  return std::nullopt;
 }
 
 std::vector<uint64_t> Journal::Sublogs() const {

@@ -61,6 +61,9 @@ struct ReadPlan {
     uint32_t segment;
     uint32_t offset;
     uint32_t bytes;
+    bool as_stub = false;
+
+    uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
   };
   size_t bytes = 0;
   std::vector<Piece> pieces;
@@ -110,11 +113,17 @@ class Journal {
   std::vector<DamagedRange> Damage() const;
 
   // Plans a read of whole batches, from the one with `from_index` on. Only the first batch may exceed `max_bytes`.
-  Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes) const;
+  // With `as_stubs`, only the stub of each bulk batch is read.
+  Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
+  // Tells where the first bulk batch from `from_index` to `to_index` lies, durable or not.
+  std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to);
+
+  // Deletes the files that wait for reuse, in the background, because something else needs their space.
+  void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
 
   // Call this only if no scrubber thread runs.
   size_t ScrubStep() { return scrubber_.Step(); }
@@ -185,6 +194,7 @@ class Journal {
   };
   Result<PieceRead> ReadPiece(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadAlone(const ReadPlan::Piece& piece, uint8_t* to);
+  Status ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadRemains(const ReadPlan::Piece& piece, uint8_t* to);
   void NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc);
   Status PlanAgain(ReadPlan* plan) const;

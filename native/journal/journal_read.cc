@@ -26,8 +26,9 @@ Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece,
 // Batches in memory need no check: their checksums were verified when the batches were appended.
 bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
   for (const ReadPlan::Piece& piece : plan.pieces) {
-    if (!commit_->window().Copy({piece.segment, piece.offset}, piece.bytes, to)) return false;
-    to += piece.bytes;
+    if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
+    if (piece.as_stub && !MakeStub({to, kStubBytes})) return false;
+    to += piece.read_bytes();
   }
   return true;
 }
@@ -67,13 +68,13 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   for (size_t at = 0; at < plan.pieces.size();) {
     const ReadPlan::Piece& first = plan.pieces[at];
     const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
-    uint32_t end = first.offset + first.bytes;
+    uint32_t end = first.offset + first.read_bytes();
     size_t last = at + 1;
     for (; last < plan.pieces.size(); ++last) {
       const ReadPlan::Piece& next = plan.pieces[last];
       const bool near = next.segment == first.segment && next.offset >= end && next.offset - end <= kJoinGapBytes;
-      if (!near || next.offset + next.bytes - begin > kMaxSpanBytes) break;
-      end = next.offset + next.bytes;
+      if (!near || next.offset + next.read_bytes() - begin > kMaxSpanBytes) break;
+      end = next.offset + next.read_bytes();
     }
     const size_t bytes = RoundUp(end - begin, alignment);
     AlignedBuffer& buffer = bytes <= kKeptBufferBytes ? small : large;
@@ -83,10 +84,10 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
     const bool read = ReadFully(*file.value(), buffer.data(), bytes, begin).ok();
     for (; at < last; ++at) {
       const ReadPlan::Piece& piece = plan.pieces[at];
-      const std::span<const uint8_t> stored(buffer.data() + (piece.offset - begin), piece.bytes);
-      if (read && CheckStored(stored, piece, file.value()->path()).ok()) {
+      const std::span<uint8_t> stored(buffer.data() + (piece.offset - begin), piece.read_bytes());
+      if (read && (!piece.as_stub || MakeStub(stored)) && CheckStored(stored, piece, file.value()->path()).ok()) {
         std::memcpy(to, stored.data(), stored.size());
-      } else if (Status status = ReadAlone(piece, to); !status.ok()) {
+      } else if (Status status = piece.as_stub ? ReadStubAlone(piece, to) : ReadAlone(piece, to); !status.ok()) {
         return status;
       }
       to += stored.size();
@@ -129,6 +130,13 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   }
   NoteDamage(piece, body_crc);
   return status;
+}
+
+Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
+  std::vector<uint8_t> whole(piece.bytes);
+  if (Status status = ReadAlone(piece, whole.data()); !status.ok()) return status;
+  std::memcpy(to, whole.data(), kStubBytes);
+  return MakeStub({to, kStubBytes}) ? Status() : Status(Code::kCorrupt, "a bulk batch was stored without a place");
 }
 
 // Reads the bytes of a damaged batch and rebuilds its header in memory, so that compaction can move the batch.

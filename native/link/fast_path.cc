@@ -13,6 +13,7 @@ namespace {
 constexpr size_t kEntryLengthBytes = 4;
 constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
+constexpr uint32_t kHasBody = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
 // The samples are for metrics, and must not pile up while nobody asks for them.
 constexpr size_t kMaxSyncSamples = 1 << 14;
@@ -32,11 +33,11 @@ bool HasEntries(std::span<const uint8_t> body, uint64_t wanted) {
   for (; !body.empty(); ++count) {
     if (body.size() < kEntryLengthBytes) return false;
     const uint32_t word = Load<uint32_t>(body.data());
-    const size_t head = word >= kHasSession ? kSessionHeaderBytes : 0;
-    const size_t length = word & ~kHasSession;
+    const size_t head = (word & kHasSession ? kSessionHeaderBytes : 0) + (word & kHasBody ? kPlaceBytes : 0);
+    const size_t length = word & ~(kHasSession | kHasBody);
     body = body.subspan(kEntryLengthBytes);
     if (length < head || length > kMaxEntryBytes + head || length > body.size()) return false;
-    if (head > 0) {
+    if (word & kHasSession) {
       const uint32_t in_call = CountInCall(body.data());
       if (in_call == 0 || count < call_end) return false;
       call_end = count + in_call;
@@ -99,17 +100,18 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }
 
-// Returns nothing unless all batches hold commands or synthetic load of this term, and follow the tail without a gap.
+// Returns nothing unless all batches hold commands, bulk or synthetic load of this term, and follow the tail.
 std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) const {
   uint64_t tail = state_.tail;
   while (!batches.empty()) {
     const Result<BatchHeader> parsed = ParseBatchHeader(batches);
     if (!parsed.ok()) return std::nullopt;
     const BatchHeader& batch = parsed.value();
-    if (batch.kind != kBatchCommand && batch.kind != kBatchSynthetic) return std::nullopt;
+    if (batch.kind != kBatchCommand && batch.kind != kBatchSynthetic && !IsBulk(batch.kind)) return std::nullopt;
     if (batch.sublog != 0 || batch.term != state_.term || batch.timestamp_millis > kMaxInteger) return std::nullopt;
     if (batch.first_index != tail + 1) return std::nullopt;
-    if (!HasEntries(batches.subspan(kBatchHeaderBytes, batch.body_bytes), batch.count)) return std::nullopt;
+    const std::span<const uint8_t> entries = batches.subspan(kBatchHeaderBytes, batch.body_bytes);
+    if (IsBulk(batch.kind) ? !IsWholeBulk(batch, batches) : !HasEntries(entries, batch.count)) return std::nullopt;
     tail = batch.last_index();
     batches = batches.subspan(batch.bytes());
   }

@@ -448,16 +448,25 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   size_t free_space = options_.max_free_segments - std::min<size_t>(options_.max_free_segments, free_segments_.size());
   lock.unlock();
   std::vector<uint64_t> free_segments;
-  Status status;
-  for (const uint64_t number : numbers) {
-    const bool keep = free_segments.size() < free_space;
-    status = keep ? files_.Rename(PathOf(number), JoinPath(options_.directory, FreeSegmentName(number)))
-                  : files_.Remove(PathOf(number));
-    if (!status.ok()) break;
-    if (keep) free_segments.push_back(number);
+  const Result<std::vector<std::string>> names = Retry([&] { return files_.List(options_.directory); });
+  Status status = names.status();
+  for (auto number = numbers.begin(); number != numbers.end() && status.ok(); ++number) {
+    const std::string kept_name = KeptSegmentName(*number);
+    if (std::find(names.value().begin(), names.value().end(), kept_name) != names.value().end()) {
+      status = files_.Rename(PathOf(*number), JoinPath(options_.directory, kept_name));
+    } else if (free_segments.size() < free_space) {
+      status = files_.Rename(PathOf(*number), JoinPath(options_.directory, FreeSegmentName(*number)));
+      free_segments.push_back(*number);
+    } else {
+      status = files_.Remove(PathOf(*number));
+    }
   }
   if (status.ok()) status = files_.SyncDirectory(options_.directory);
   lock.lock();
+  // Without the list nothing was freed. The next release tries these again.
+  if (!names.ok()) {
+    for (const uint64_t number : numbers) headers_[number] = SegmentHeader();
+  }
   freed_ = below;
   space_.Freed();
   if (status.ok()) free_segments_.insert(free_segments_.begin(), free_segments.begin(), free_segments.end());

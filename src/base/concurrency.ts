@@ -7,13 +7,22 @@ export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]>
   return await Promise.all(promises);
 }
 
-/** Work begins in the order in which it was asked for. */
+/**
+ * Bounds the work that is under way. It begins in the order in which it was asked for.
+ * @example await new Semaphore(4).run(1, () => client.read(Buffer.from('total')));
+ * @throws What the work throws.
+ */
 export class Semaphore {
   #free: number;
   readonly #waiting = new Set<() => void>();
 
   constructor(permits: number) {
     this.#free = permits;
+  }
+
+  /** Whether work would begin at once. */
+  get isFree(): boolean {
+    return this.#free > 0;
   }
 
   /**

@@ -66,6 +66,8 @@ export interface ReadLog {
   readonly from: Index;
   readonly to: Index;
   readonly maxBytes: number;
+  /** The bulk batches up to this entry may be replaced by their stubs. */
+  readonly stubsThrough?: Index;
 }
 
 export interface ScribeEffects {

@@ -22,7 +22,7 @@ export type MembershipChange =
   /** Replace a scribe by one on another disk, perhaps with the same name (R26), or change the scribe's address. */
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
   | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
-  /** Set the archive, or turn it off with null. Afterwards, no server of protocol 16 can take part any more. */
+  /** Set the archive, or turn it off with null. Afterwards, no server of protocol 18 can take part any more. */
   | {
       readonly kind: 'archive';
       readonly archive: ArchiveSetting | null;

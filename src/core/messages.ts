@@ -119,6 +119,8 @@ export interface Read {
   readonly prev: EntryId;
   readonly asOf: EntryId | null;
   readonly maxBytes: number;
+  /** Stubs will do for bulk batches that are committed. */
+  readonly takesStubs?: true;
 }
 
 export interface ReadReply {

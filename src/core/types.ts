@@ -33,10 +33,22 @@ export const FIRST_TERM: Term = 1;
  * `skip`: an operator's order that no state machine apply an earlier entry (R33). `swap`: an operator's order that another
  * module run the state machine from here on. `synthetic`: the load of a benchmark, which no state machine sees.
  */
-export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'synthetic';
+export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'synthetic' | BulkKind;
 
-/** True for the kinds that hold what callers propose, in any number. The others hold one entry of the cluster's own. */
-export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic';
+/** Bulk batches hold what only scribes need. `body`: a part of a later command's body. `plan`: how to assemble a pack. */
+export type BulkKind = 'body' | 'plan';
+
+export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'body' || kind === 'plan';
+
+/** `length` bytes of the pack with the id `pack`, from the byte `offset` on. */
+export interface PackRange {
+  readonly pack: number;
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** True for the kinds that hold what callers propose. The others hold one entry of the cluster's own. */
+export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 
 /** Identifies the code of a state machine: its name, and the hash of its bundle or its version, as 32 hex digits. */
 export interface MachineCode {
@@ -90,7 +102,15 @@ export interface Batch {
   readonly skipped?: Index;
   /** Set in a batch of kind `swap`. */
   readonly swap?: Swap;
+  /** Set in a bulk batch: the pack that its content is for. */
+  readonly place?: PackRange;
+  /** Set in a bulk batch that has its content: the same entry without it. */
+  readonly stub?: Batch;
 }
+
+/** Whether the content of a bulk batch is left out. No scribe may ever be sent such a batch. */
+export const isStub = ({ place, stub }: Batch): boolean =>
+  place !== undefined && place.length > 0 && stub === undefined;
 
 export const lastIndex = (batch: Batch): Index => batch.firstIndex + batch.count - 1;
 
@@ -124,7 +144,7 @@ export interface Configuration extends Voters {
   readonly archive?: ArchiveSetting;
   /** The packs of named logs up to this id are in `archive`, and the scribes need not keep them. Absent if there are none. */
   readonly coldThrough?: number;
-  /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 17 reads. */
+  /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 19 reads. */
   readonly hadArchive?: true;
 }
 

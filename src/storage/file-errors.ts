@@ -1,5 +1,5 @@
 /** Converts errors of the file system to a ScriptoriumError that tells the user what is wrong. */
-import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 
 const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOENT: ['BAD_OPTION', 'the directory it is to be in does not exist'],
@@ -24,3 +24,15 @@ export function cannotMake(path: string, cause: unknown): ScriptoriumError {
 /** Waits for `work`, which makes `path`. Rejects with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
 export const making = <T>(path: string, work: Promise<T>): Promise<T> =>
   work.catch((cause: unknown) => Promise.reject(cannotMake(path, cause)));
+
+export const cannotRead = (what: string, cause: unknown): ScriptoriumError =>
+  isScriptoriumError(cause)
+    ? cause
+    : new ScriptoriumError('IO_ERROR', `cannot read ${what}: ${(cause as Error).message}`, { cause });
+
+/** The code of an error of the system, or of a ScriptoriumError. */
+export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+
+/** Resolves with null if `work` finds no such file. */
+export const unlessAbsent = <T>(work: Promise<T>): Promise<T | null> =>
+  work.catch((error: unknown) => (codeOf(error) === 'ENOENT' ? null : Promise.reject(error)));

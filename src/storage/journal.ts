@@ -2,7 +2,14 @@
  * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
  * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
  */
-import { addon, type BlockLimits, type NativeJournal, type NativeLink, RUNTIME } from '../base/addon/addon.ts';
+import {
+  addon,
+  type BatchLocation,
+  type BlockLimits,
+  type NativeJournal,
+  type NativeLink,
+  RUNTIME,
+} from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { FastPathGrant, FastPathProgress } from '../core/effects.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
@@ -172,6 +179,21 @@ export class Journal {
    */
   read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
     return promising(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
+  }
+
+  /** Like `read`, with the stub of each bulk batch in its place. The disk reads no more than that. */
+  readStubs(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
+    return promising(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true));
+  }
+
+  /** Where the first bulk batch between these entries lies now, durable or not. */
+  findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined {
+    return calling(() => this.#native.findBulk(sublog, fromIndex, toIndex));
+  }
+
+  /** Deletes the segment files that wait for reuse, in the background. */
+  giveUpFreeSegments(): void {
+    calling(() => this.#native.giveUpFreeSegments());
   }
 
   /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../base/errors.ts';
+import { syncFolder } from './blobs/new-file.ts';
 import { cannotMake } from './file-errors.ts';
-import { syncFolder } from './packs/new-file.ts';
 
 const MARK = 'restore-unfinished';
 

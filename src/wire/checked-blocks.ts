@@ -1,10 +1,12 @@
 /** Adds up the blocks of an object, and checks that those of a snapshot are the ones that its manifest describes. */
+import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../base/errors.ts';
-import { CHECKSUM_BYTES, isSameContent, MAX_BLOCKS, sha256, type Totals } from './objects.ts';
+import { encodePieces } from './blob.ts';
+import { isSameContent, MAX_BLOCKS, sha256, type Totals } from './objects.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
 export class BlockSums {
-  #table = Buffer.alloc(CHECKSUM_BYTES);
+  readonly #digest = createHash('sha256');
   #blocks = 0;
   #bytes = 0;
 
@@ -12,24 +14,35 @@ export class BlockSums {
   add(block: Uint8Array): void {
     if (block.length > SNAPSHOT_BLOCK_BYTES || this.#blocks >= MAX_BLOCKS)
       throw new ScriptoriumError('TOO_LARGE', `the limit is ${MAX_BLOCKS} blocks of ${SNAPSHOT_BLOCK_BYTES} bytes`);
-    const end = this.#blocks++ * CHECKSUM_BYTES;
-    if (end === this.#table.length) this.#table = Buffer.concat([this.#table], 2 * end);
-    this.#table.set(sha256(block), end);
+    this.#digest.update(sha256(block));
+    this.#blocks++;
     this.#bytes += block.length;
   }
 
-  get blocks(): number {
-    return this.#blocks;
-  }
-
-  /** The checksums of all blocks so far. */
-  get table(): Uint8Array {
-    return this.#table.subarray(0, this.#blocks * CHECKSUM_BYTES);
-  }
-
   get totals(): Totals {
-    return { blocks: this.#blocks, bytes: this.#bytes, digest: sha256(this.table).toString('hex') };
+    return { blocks: this.#blocks, bytes: this.#bytes, digest: this.#digest.copy().digest('hex') };
   }
+}
+
+export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Cuts bytes anew into blocks of SNAPSHOT_BLOCK_BYTES, adds these up, and yields each as an encoded piece. */
+export async function* encodeObject(parts: Blocks, sums: BlockSums): AsyncGenerator<Uint8Array, void> {
+  const partial = Buffer.allocUnsafe(SNAPSHOT_BLOCK_BYTES);
+  let filled = 0;
+  const encode = (block: Uint8Array): Iterable<Uint8Array> => {
+    sums.add(block);
+    return encodePieces([block]);
+  };
+  for await (const part of parts)
+    for (let done = 0; done < part.length; ) {
+      const taken = part.subarray(done, done + partial.length - filled);
+      if (taken.length < partial.length) partial.set(taken, filled);
+      done += taken.length;
+      filled = (filled + taken.length) % partial.length;
+      if (filled === 0) yield* encode(taken.length < partial.length ? partial : taken);
+    }
+  if (filled > 0) yield* encode(partial.subarray(0, filled));
 }
 
 /** A snapshot that can be read. `blocks` may be called again, and throws BAD_SNAPSHOT unless they are all of it. */

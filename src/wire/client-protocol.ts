@@ -1,17 +1,20 @@
 /**
  * Messages between clients and servers. Commands are sent as log entries, so the leader need not encode them. Scribes
- * serve only the status and objects (object-protocol.ts); workers serve everything except objects.
+ * serve only the status and blobs (blob-protocol.ts); workers serve everything except blobs.
  */
 
-import { MAX_FRAME_BYTES } from '../core/limits.ts';
+import { MAX_BODY_BYTES, MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
-import { MAX_BODY_BYTES } from './batch/batch.ts';
+import { MAX_SECTION_BYTES } from './batch/batch.ts';
+import type { Body } from './batch/bulk.ts';
 import { countEntries } from './batch/entries.ts';
+import { BLOB_ANSWERS, BLOB_CALLS, PIECE } from './blob-protocol.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import {
   bytes,
   type Codec,
   choice,
+  flag,
   list,
   nullable,
   prose,
@@ -36,14 +39,6 @@ import {
   readHead,
   startFrame,
 } from './frame.ts';
-import {
-  OBJECT_ANSWERS,
-  OBJECT_CALLS,
-  PACK_ANSWERS,
-  PACK_CALLS,
-  TICKET_ANSWERS,
-  TICKET_CALLS,
-} from './object-protocol.ts';
 import { MANIFEST } from './snapshot.ts';
 import { MAX_CODE_BYTES, parseCode } from './thrown-error.ts';
 
@@ -68,7 +63,7 @@ export interface ProposeRequest {
   /** True if the leader is to append the entries even if its memory is full. */
   readonly evenIfFull: boolean;
   readonly count: number;
-  /** The proposed entries in the format of entries.ts, at most MAX_BODY_BYTES. */
+  /** The proposed entries in the format of entries.ts, at most MAX_SECTION_BYTES. */
   readonly section: Uint8Array;
 }
 
@@ -143,9 +138,19 @@ const CALLS = {
     /** From a leader: recent queries, for the proof. Without them, a leader may pass the request on. */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
-  ...OBJECT_CALLS,
-  ...PACK_CALLS,
-  ...TICKET_CALLS,
+  /** Has no reply. The pieces of a body but the last come just before its proposal, with the same number. */
+  bodyPiece: struct(PIECE),
+  /** Proposes one command with a body. The reply is that to `propose`. */
+  proposeBody: struct({
+    deadlineMillis: u32,
+    evenIfFull: flag,
+    bodyBytes: u32.refuse('a body beyond its limits', (length) => length === 0 || length > MAX_BODY_BYTES),
+    section: rest.refuse('a body for other than one command', (section) => countEntries(section) !== 1),
+    ...PIECE,
+  }),
+  /** To a worker, from a client that reaches no scribe: read with this ticket. The reply is the scribe's. */
+  passTicket: struct({ ticket: rest }),
+  ...BLOB_CALLS,
 };
 
 const THROWN_CODE = prose(MAX_CODE_BYTES)
@@ -172,9 +177,7 @@ const ANSWERS = {
   /** The new state machine has taken over the state, or its copy. */
   swapped: struct({}),
   snapshotDescription: struct({ snapshot: MANIFEST }),
-  ...OBJECT_ANSWERS,
-  ...PACK_ANSWERS,
-  ...TICKET_ANSWERS,
+  ...BLOB_ANSWERS,
 };
 
 type Numbered<Message> = Message & { readonly request: number };
@@ -207,6 +210,23 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
   }
 }
 
+/** The frames of a proposal of one command with a body. `hasHeadroom`: before each piece, there is room for the whole proposal. */
+export function encodeWithBody(
+  { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
+  { length, pieces }: Body,
+  hasHeadroom?: true,
+): Uint8Array[] {
+  const last = { kind: 'proposeBody', deadlineMillis, evenIfFull, bodyBytes: length, section } as const;
+  return pieces.map((piece, position) =>
+    encodeRequest({
+      ...(position < pieces.length - 1 ? { kind: 'bodyPiece' } : last),
+      request,
+      piece,
+      ...(hasHeadroom && { hasHeadroom }),
+    }),
+  );
+}
+
 export function encodeReply(message: ClientReply): Uint8Array {
   switch (message.kind) {
     case 'proposed': {
@@ -228,15 +248,13 @@ export function encodeReply(message: ClientReply): Uint8Array {
 
 function encodeDeclared(codec: Codec<unknown>, message: ClientRequest | ClientReply): Uint8Array {
   const writer = start(FRAME_TYPES[message.kind], message.request, 0);
-  if ('hasHeadroom' in message && message.hasHeadroom)
-    return finishFrameBefore(writer, message.kind === 'packPiece' ? message.piece : message.bytes);
   codec.write(writer, message);
-  return finishFrame(writer);
+  return 'piece' in message ? finishFrameBefore(writer, message.piece, message.hasHeadroom) : finishFrame(writer);
 }
 
 /** Decodes a request into views of `frame`. Throws BAD_FRAME for bad bytes, a wrong count or a large entry (N05). */
 export function decodeRequest(frame: Uint8Array): ClientRequest {
-  const { type, head } = openClientFrame(frame);
+  const { type, head, after } = openClientFrame(frame);
   const request = head.u64();
   switch (type) {
     case FRAME_TYPES.propose:
@@ -245,7 +263,7 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       const evenIfFull = head.flag();
       const count = head.u32();
       const section = head.rest();
-      if (count === 0 || section.length > MAX_BODY_BYTES) throw badFrame('a proposal of nothing, or of too much');
+      if (count === 0 || section.length > MAX_SECTION_BYTES) throw badFrame('a proposal of nothing, or of too much');
       if (countEntries(section) !== count) throw badFrame('entries that are not what the proposal counts');
       return {
         kind: type === FRAME_TYPES.proposeSynthetic ? 'proposeSynthetic' : 'propose',
@@ -259,13 +277,13 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
     case FRAME_TYPES.query:
       return { kind: 'query', request, deadlineMillis: head.u32(), query: head.rest() };
     default:
-      return { ...readHead(CALLS, "client's request", type, head), request };
+      return { ...readHead(CALLS, "client's request", type, head), ...after, request };
   }
 }
 
 /** Decodes a reply into views of the frame. Throws BAD_FRAME for malformed bytes. */
 export function decodeReply(frame: Uint8Array): ClientReply {
-  const { type, head } = openClientFrame(frame);
+  const { type, head, after } = openClientFrame(frame);
   const request = head.u64();
   switch (type) {
     case FRAME_TYPES.proposed:
@@ -273,7 +291,7 @@ export function decodeReply(frame: Uint8Array): ClientReply {
     case FRAME_TYPES.queryReply:
       return { kind: 'queryReply', request, result: head.rest() };
     default:
-      return { ...readHead(ANSWERS, 'answer to a client', type, head), request };
+      return { ...readHead(ANSWERS, 'answer to a client', type, head), ...after, request };
   }
 }
 
@@ -283,10 +301,15 @@ function start(type: number, request: number, payloadBytes: number, memory?: Buf
   return writer;
 }
 
-function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader } {
-  const { type, head, batches } = openFrame(frame);
-  if (batches.length > 0) throw badFrame('batches from or for a client');
-  return { type, head };
+const { bodyPiece, proposeBody, writeBlob, blobPiece } = FRAME_TYPES;
+const WITH_PIECE: readonly number[] = [bodyPiece, proposeBody, writeBlob, blobPiece];
+
+/** `after` has the piece that follows the head, if any. Whoever takes it must check it. */
+function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; after: object | null } {
+  const { type, head, batches: piece } = openFrame(frame);
+  if (piece.length > 0 !== WITH_PIECE.includes(type))
+    throw badFrame('a piece where none belongs, or none where one does');
+  return { type, head, after: piece.length > 0 ? { piece } : null };
 }
 
 function parseStatus(bytes: Uint8Array): unknown {

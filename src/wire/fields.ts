@@ -4,7 +4,7 @@ import { ERRORS, type ErrorCode } from '../base/errors.ts';
 import { MAX_ID_LENGTH } from '../core/limits.ts';
 import type { EntryId, MachineCode } from '../core/types.ts';
 import { badFrame } from './byte-reader.ts';
-import { ascii, type Codec, custom, list, prose, struct, u8 } from './codec.ts';
+import { ascii, type Codec, custom, flag, list, prose, struct, u8 } from './codec.ts';
 
 export const ID_PATTERN = new RegExp(`^[A-Za-z0-9._-]{1,${MAX_ID_LENGTH}}$`);
 
@@ -66,3 +66,6 @@ export const MACHINE_CODE: Codec<MachineCode> = struct({
     (modules) => modules ?? [],
   ),
 });
+
+/** A flag whose field is absent unless it is set. */
+export const SET = flag.convert<true | undefined>((isSet) => isSet || undefined, Boolean);

@@ -1,7 +1,7 @@
 /**
  * A frame carries one message. It consists of a 24-byte header and a head with the message fields. In some messages,
- * batches of log entries follow. The frame checksum covers the header and the head. Each batch contains its own
- * checksum, so every byte is protected (N04), and sending a batch needs no new checksum.
+ * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. These have their own
+ * checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
  *
  *    0 u32 CRC32C of bytes [4, headBytes)
  *    4 u32 headBytes: length of header and head
@@ -71,31 +71,33 @@ export const FRAME_TYPES = {
   override: 73,
   probeDisk: 74,
   relay: 78,
-  writeBlock: 79,
-  completeObject: 80,
   proveObject: 81,
   discardObject: 82,
   listObjects: 83,
   describeObject: 84,
-  readBlock: 85,
-  objectStored: 86,
   objectList: 87,
   objectDescription: 88,
-  objectBlock: 89,
-  writePack: 90,
-  readPack: 91,
   retainPacks: 92,
   listPacks: 93,
   holdPacks: 94,
-  packsNoted: 95,
-  packPiece: 96,
+  noted: 95,
   packList: 97,
   archived: 98,
   askTicketKey: 99,
   ticketKey: 100,
   readRanges: 101,
-  packRanges: 102,
-  assemblePack: 103,
+  beginBlob: 104,
+  writeBlob: 105,
+  completeBlob: 106,
+  readBlob: 107,
+  blobPiece: 108,
+  awaitPack: 109,
+  keepBodies: 110,
+  askSpace: 111,
+  space: 112,
+  bodyPiece: 113,
+  proposeBody: 114,
+  passTicket: 115,
 } as const;
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));
@@ -148,13 +150,12 @@ export function finishFrame(writer: ByteWriter): Uint8Array {
   return writer.written();
 }
 
-/** Finishes a frame that ends with `rest`, without a copy: the head is written over the memory in front of `rest`. */
-export function finishFrameBefore(writer: ByteWriter, rest: Uint8Array): Uint8Array {
-  const frame = Buffer.from(rest.buffer, rest.byteOffset - writer.length, writer.length + rest.length);
-  writer.patchU32(HEAD_BYTES_OFFSET, frame.length);
-  writer.patchU32(FRAME_BYTES_OFFSET, frame.length);
+/** Finishes a frame that ends with a piece. With `hasHeadroom`, the head is written over the memory in front of the piece. */
+export function finishFrameBefore(writer: ByteWriter, piece: Uint8Array, hasHeadroom = false): Uint8Array {
+  finishHead(writer, piece.length);
+  if (!hasHeadroom) return Buffer.concat([writer.written(), piece]);
+  const frame = Buffer.from(piece.buffer, piece.byteOffset - writer.length, writer.length + piece.length);
   frame.set(writer.written());
-  frame.writeUInt32LE(crc32c(frame, HEAD_BYTES_OFFSET, frame.length));
   return frame;
 }
 

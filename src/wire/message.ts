@@ -7,7 +7,7 @@ import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { type Codec, choice, custom, flag, nullable, struct, u32, u64 } from './codec.ts';
 import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts';
-import { ADDRESS, ENTRY_ID, ID, UUID } from './fields.ts';
+import { ADDRESS, ENTRY_ID, ID, SET, UUID } from './fields.ts';
 import { claimedType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
 
 /** The term of a candidate or a leader. Nobody can lead in term 0. */
@@ -65,7 +65,7 @@ const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind'
   fetch: struct({ ...LEADER, source: UUID, upTo: ENTRY_ID, leaderTimeoutMillis: u32 }),
   configurationNotice: struct({ term: LIVING_TERM, configuration: LOGGED_CONFIGURATION, committed: flag }),
   follow: struct({ tail: ENTRY_ID }),
-  read: struct({ request: u64, prev: ENTRY_ID, asOf: OPTIONAL_ENTRY_ID, maxBytes: u32 }),
+  read: struct({ request: u64, prev: ENTRY_ID, asOf: OPTIONAL_ENTRY_ID, maxBytes: u32, takesStubs: SET }),
   readReply: struct({
     request: u64,
     outcome: choice(['entries', 'conflict', 'gone', 'unable', 'unknown']),

@@ -1,9 +1,6 @@
 /**
- * An object is an immutable sequence of blocks that scribes store: a snapshot, or a bundle of code. Its id is the SHA-256
- * of its descriptor. The descriptor has the SHA-256 of the checksum table, which has the SHA-256 of each block. So whoever
- * knows the id can check any block from any scribe on its own. Links and disks carry the same bytes.
- *
- * The table is cut into pages of the size of a block. They are numbered like blocks, and follow the last one.
+ * An object is a blob (blob.ts) that is named by its content: a snapshot, or a bundle of code. Its id is the SHA-256 of its
+ * descriptor, which has a digest of its bytes. Links and disks carry the same descriptor.
  */
 
 import { createHash } from 'node:crypto';
@@ -16,11 +13,10 @@ import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 export type ObjectId = string;
 export type ObjectKind = Descriptor['kind'];
 
-/** What the blocks of an object add up to. `digest` is the SHA-256 of the checksum table, as 64 hex digits. */
+/** What the blocks of an object add up to. `digest` is the SHA-256 of the SHA-256s of all blocks, as 64 hex digits. */
 export type Totals = Pick<Snapshot, 'blocks' | 'bytes' | 'digest'>;
 
-export const CHECKSUM_BYTES = 32;
-/** Bounds the checksum table, which writers and readers keep in memory, at 32 MiB. */
+/** Of SNAPSHOT_BLOCK_BYTES each, but for the last. */
 export const MAX_BLOCKS = 2 ** 20;
 export const MAX_META_BYTES = 64 * 1024;
 const VERSION = 1;
@@ -48,18 +44,14 @@ export const PROOF = struct({
 export type Proof = ValueOf<typeof PROOF>;
 export type Retention = Proof['retention'];
 
-/** On disk, a label follows the blocks and the table. */
-export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, proof: nullable(PROOF) });
+/** What a scribe notes of an object. */
+export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, proof: nullable(PROOF) }).refuse(
+  'a proof for what is no snapshot',
+  ({ descriptor, proof }) => manifestOf(descriptor) === null && proof !== null,
+);
 export type Label = ValueOf<typeof OBJECT_LABEL>;
 
 export const sha256 = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest();
-
-/** Number of blocks and pages of the checksum table together. */
-export const partsOf = ({ blocks }: Totals): number =>
-  blocks + Math.ceil((blocks * CHECKSUM_BYTES) / SNAPSHOT_BLOCK_BYTES);
-
-export const pageOf = (table: Uint8Array, page: number): Uint8Array =>
-  table.subarray(page * SNAPSHOT_BLOCK_BYTES, (page + 1) * SNAPSHOT_BLOCK_BYTES);
 
 export const isSameContent = (one: Totals, other: Totals): boolean =>
   one.blocks === other.blocks && one.bytes === other.bytes && one.digest === other.digest;
@@ -84,8 +76,3 @@ export function manifestOf(descriptor: Descriptor): Snapshot | null {
 /** The first 16 bytes of a bundle's `meta`, by which it is found, as hex digits. Null for a snapshot. */
 export const codeHashOf = ({ kind, meta }: Descriptor): string | null =>
   kind === 'bundle' ? Buffer.concat([meta], 16).toString('hex') : null;
-
-export function* blocksOf(bytes: Uint8Array): Generator<Uint8Array, void> {
-  for (let start = 0; start < bytes.length; start += SNAPSHOT_BLOCK_BYTES)
-    yield bytes.subarray(start, start + SNAPSHOT_BLOCK_BYTES);
-}

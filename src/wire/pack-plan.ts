@@ -10,13 +10,13 @@
  * Bytes from a command must lie under the next check. A wrong index or offset then fails the plan, and never stores wrong bytes.
  */
 import { crc32c } from '../base/addon/addon.ts';
+import type { PackRange } from '../core/types.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { MAX_PACK_BYTES } from './pack.ts';
-import type { PackRange } from './ticket.ts';
 
-/** The most bytes of an encoded `PackPlan`: 7 MiB. */
-export const MAX_PLAN_BYTES = 7 * 1024 * 1024;
+/** The most bytes of an encoded `PackPlan`: almost 4 MiB, so that it fits one batch of the log. */
+export const MAX_PLAN_BYTES = 4 * 1024 * 1024 - 4096;
 const STEP = { literal: 0, command: 1, pack: 2, check: 3 } as const;
 
 /**

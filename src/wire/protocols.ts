@@ -15,8 +15,8 @@ import { manifestOf } from './objects.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** A build speaks its own protocol and that of its predecessor. Builds without a common one refuse each other. */
-export const PROTOCOL_MIN = 16;
-export const PROTOCOL_MAX = 17;
+export const PROTOCOL_MIN = 18;
+export const PROTOCOL_MAX = 19;
 
 type Since<Key extends PropertyKey> = Readonly<Partial<Record<Key, number>>>;
 
@@ -27,10 +27,10 @@ export const SINCE: {
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
 } = {
-  frames: { archived: 17, askTicketKey: 17, ticketKey: 17, readRanges: 17, packRanges: 17, assemblePack: 17 },
-  changes: { archive: 17 },
-  configurationVersions: { 4: 17 },
-  errors: { STORE_FAILED: 17, WRONG_KEY: 17 },
+  frames: { archived: 19 },
+  changes: { archive: 19 },
+  configurationVersions: { 4: 19 },
+  errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */
@@ -59,9 +59,9 @@ function configurationsIn(message: Message | ClientRequest | ClientReply): reado
       return [message.configuration.configuration];
     case 'snapshotDescription':
       return ofSnapshot(message.snapshot);
-    case 'completeObject':
+    case 'completeBlob':
     case 'objectDescription':
-      return ofSnapshot(manifestOf(message.descriptor));
+      return ofSnapshot(message.descriptor && manifestOf(message.descriptor));
     case 'objectList':
       return message.objects.flatMap(({ proven }) => ofSnapshot(proven?.snapshot ?? null));
     default:

@@ -32,7 +32,7 @@ const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
 const IN_PROPORTION = [
   ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
-  ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
+  ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 5000 } })],
 ];
 const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
 
@@ -135,6 +135,8 @@ async function fill(site: Site, archive: string): Promise<void> {
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');
   await readAll(cluster, 1, RECORDS, 'from a fresh worker');
+  // The pack of this body is still open when the cluster dies, so the archive has it only in the log.
+  await eachLog(cluster, 0, async (log, number) => void (await log.append(recordOf(number, RECORDS + 1))));
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));
   const rescue = await scriptorium('unsafe-recover', '--from', cluster.scribes[0]!.directory);
@@ -150,8 +152,8 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
   console.log(`restored in ${((performance.now() - start) / 1000).toFixed(1)} s`);
   if (!from.startsWith('s3:')) rmSync(from, { recursive: true });
   const cluster = await site.start();
-  await write(cluster, RECORDS + 1, RECORDS + 4 * BATCH);
-  await readAll(cluster, 0, RECORDS + 4 * BATCH, 'after the restore and more writes');
+  await write(cluster, RECORDS + 2, RECORDS + 4 * BATCH);
+  await readAll(cluster, 0, RECORDS + 1 + 4 * BATCH, 'after the restore and more writes');
   await settled(cluster, TOTAL);
   await succeed('archive', 'verify', archive);
 }

@@ -160,9 +160,9 @@ test("with a client's certificate, packs are read from the scribes with a ticket
       await withConnection(cluster.scribes[0]!.address, { clusterId: ANY_CLUSTER, security }, async (scribe) => {
         for (const call of [
           { kind: 'askTicketKey' },
-          { kind: 'readPack', pack: 1, block: 0, blocks: 1 },
+          { kind: 'readBlob', id: 1, block: 0, blocks: 1 },
           { kind: 'readRanges', ranges: [{ pack: 1, offset: 0, length: 1 }], mac: new Uint8Array(32) },
-          { kind: 'assemblePack', pack: 1, plan: new Uint8Array(0) },
+          { kind: 'keepBodies', through: { index: 1, term: 1 } },
         ] as const)
           await assert.rejects(scribe.call(call), { code: 'FORBIDDEN' });
       }).finally(release);

@@ -108,7 +108,7 @@ test('commands that a service holds back do not get into the log by a failover',
 
 test('packs are written and deleted only by the one service that says which are live', async (context) => {
   const rig = await startRig(context);
-  const catalog = { index: 1, through: 1, live: [] };
+  const catalog = { index: 1, through: 1, live: [], open: [] };
   for (const [owners, refusal] of [
     [['mine'], null],
     [[], /needs the hook/],

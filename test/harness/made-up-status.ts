@@ -90,7 +90,7 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     repaired: 0,
     snapshot: null,
     packs: { held: 0, bytes: 0, missing: 0, damaged: 0, repaired: 0, isFull: false, lastError: null },
-    objects: { held: 0, bytes: 0, damaged: [], missing: [], repairedBlocks: 0, lastError: null },
+    objects: { held: 0, bytes: 0, damaged: [], missing: [], repaired: 0, lastError: null },
     links: {
       transport: 'ws',
       uwsUnavailableReason: null,

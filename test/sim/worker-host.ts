@@ -16,7 +16,7 @@ import { WorkerMetrics } from '../../src/node/worker/health/metrics.ts';
 import { Members } from '../../src/node/worker/members.ts';
 import type { Settlement } from '../../src/node/worker/proposals/proposals.ts';
 import { Random } from '../../src/tools/stress/random.ts';
-import { batchBody } from '../../src/wire/batch/batch.ts';
+import { batchSection } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../src/wire/results.ts';
@@ -337,7 +337,7 @@ export class WorkerHost extends Host {
   }
 
   #proposed(batch: Batch): { batch: Batch; commands: readonly number[] } {
-    const commands = batch.kind === 'command' ? [...iterateEntries(batchBody(batch.bytes))].map(decodeNumber) : [];
+    const commands = batch.kind === 'command' ? [...iterateEntries(batchSection(batch.bytes))].map(decodeNumber) : [];
     this.world.trace(() => {
       const id = describeId({ index: batch.firstIndex, term: batch.term });
       return `${this.site} proposes ${id} ${batch.kind} ${commands}`;

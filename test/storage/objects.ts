@@ -1,13 +1,15 @@
 /** Objects for tests, and damage to the disks that hold them. */
 import assert from 'node:assert/strict';
-import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { BlockSums } from '../../src/wire/checked-blocks.ts';
-import type { Snapshot } from '../../src/wire/snapshot.ts';
+import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../src/wire/snapshot.ts';
 import { SNAPSHOT } from '../wire/samples.ts';
 
 export const blocksNamed = (name: string, count = 3): Buffer[] =>
-  Array.from({ length: count }, (_, number) => Buffer.from(`<block ${number} of ${name}>`));
+  Array.from({ length: count }, (_, number) =>
+    Buffer.alloc(number < count - 1 ? SNAPSHOT_BLOCK_BYTES : 5000, `<block ${number} of ${name}>`),
+  );
 
 export function sumsOf(blocks: readonly Uint8Array[]): BlockSums {
   const sums = new BlockSums();
@@ -27,9 +29,14 @@ export async function collect(blocks: AsyncIterable<Uint8Array>): Promise<Buffer
   return all;
 }
 
-/** Changes a byte of the last `copies` places with this content in the first segment of a journal. */
+/** Changes a byte of the last `copies` places with this content in a scribe's blobs and labels, or else in its first segment. */
 export function damage(directory: string, content: Uint8Array, copies = 1): void {
-  const file = join(directory, 'segment-0000000000000001.log');
+  const blobs = existsSync(join(directory, 'blobs')) ? readdirSync(join(directory, 'blobs')) : [];
+  const files = [
+    ...blobs.map((name) => join(directory, 'blobs', name)),
+    join(directory, 'segment-0000000000000001.log'),
+  ];
+  const file = files.find((path) => readFileSync(path).includes(content as Buffer))!;
   const bytes = readFileSync(file);
   const descriptor = openSync(file, 'r+');
   for (let copy = 0, offset = bytes.length; copy < copies; copy++) {

@@ -265,6 +265,8 @@ const descriptor = record({
   meta: fc.uint8Array(),
 });
 
+const piece = bytes.filter(({ length }) => length > 0);
+
 export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   fc.tuple(integer, u32, fc.boolean(), section).map(([request, deadlineMillis, evenIfFull, body]): ClientRequest => {
     return { kind: 'propose', request, deadlineMillis, evenIfFull, ...body };
@@ -279,8 +281,8 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({ kind: fc.constant('changeMembers' as const), request: integer, change }),
   record({ kind: fc.constant('watchWorkers' as const), request: integer }),
   record({ kind: fc.constant('relay' as const), request: integer, leader: fc.option(address) }),
-  record({ kind: fc.constant('writeBlock' as const), request: integer, block: u32, bytes }),
-  record({ kind: fc.constant('completeObject' as const), request: integer, descriptor }),
+  record({ kind: fc.constant('writeBlob' as const), request: integer, upload: integer, block: u32, piece }),
+  record({ kind: fc.constant('completeBlob' as const), request: integer, upload: integer, descriptor }),
   record({ kind: fc.constant('proveObject' as const), request: integer, id: objectId, proof }),
   record({
     kind: fc.constantFrom('discardObject' as const, 'describeObject' as const),
@@ -304,7 +306,13 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
     step: fc.constantFrom(...SWAP_STEPS),
     code: machineCode,
   }),
-  record({ kind: fc.constant('readBlock' as const), request: integer, id: objectId, block: u32 }),
+  record({
+    kind: fc.constant('readBlob' as const),
+    request: integer,
+    id: fc.oneof(objectId, integer),
+    block: u32,
+    blocks: fc.integer({ min: 1, max: 768 }),
+  }),
 );
 
 const results = fc.array(record({ failed: fc.boolean(), bytes }), { minLength: 1, maxLength: 5 });
@@ -334,7 +342,7 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
     request: integer,
     objects: fc.array(record({ id: objectId, isWhole: fc.boolean(), codeHash: hex128, proven: fc.constant(null) })),
   }),
-  record({ kind: fc.constant('objectStored' as const), request: integer }),
+  record({ kind: fc.constant('noted' as const), request: integer }),
   record({ kind: fc.constant('skipped' as const), request: integer }),
   record({ kind: fc.constant('swapped' as const), request: integer }),
   record({
@@ -342,7 +350,7 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
     request: integer,
     snapshot,
   }),
-  record({ kind: fc.constant('objectBlock' as const), request: integer, bytes }),
+  record({ kind: fc.constant('blobPiece' as const), request: integer, piece }),
 );
 
 const linkIdentity: fc.Arbitrary<LinkIdentity> = record({

@@ -11,13 +11,13 @@ import {
   BATCH_HEADER_BYTES,
   BATCH_HEADROOM_BYTES,
   BatchCursor,
-  batchBody,
+  batchSection,
   decodeBatch,
   decodeBatches,
   encodeBatch,
   encodeBatchInPlace,
   encodeConfigurationBatch,
-  MAX_BODY_BYTES,
+  MAX_SECTION_BYTES,
 } from '../../src/wire/batch/batch.ts';
 import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
 import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
@@ -58,7 +58,7 @@ describe('batch codec', () => {
     const whole = encodeBatch({ ...place, kind: 'command', count: 3, body: Buffer.concat(pieces) });
     assert.deepEqual(joined, whole);
     assert.deepEqual(
-      [...iterateEntries(batchBody(joined.bytes))].map((entry) => Buffer.from(entry).toString()),
+      [...iterateEntries(batchSection(joined.bytes))].map((entry) => Buffer.from(entry).toString()),
       ['a', 'bb', ''],
     );
   });
@@ -140,7 +140,7 @@ describe('batch codec', () => {
   it('takes a batch of exactly the limit and refuses one byte more with TOO_LARGE', () => {
     const writer = new EntryWriter();
     for (let entry = 0; entry < 3; entry += 1) writer.append(new Uint8Array(MAX_ENTRY_BYTES));
-    writer.append(new Uint8Array(MAX_BODY_BYTES - writer.byteLength - 4));
+    writer.append(new Uint8Array(MAX_SECTION_BYTES - writer.byteLength - 4));
     const { count, section } = writer.take();
     const built = encodeBatch({ ...place, kind: 'command', count, body: section });
     assert.equal(built.bytes.length, MAX_BATCH_BYTES);
@@ -222,7 +222,7 @@ test('staged batches are ones that the codec knows once they are sealed, whateve
         given.map((entries, at) => ['command', at + 1, firstIndex + at, entries.length]),
       );
       for (const [at, entries] of given.entries()) {
-        assert.deepEqual([...iterateEntries(batchBody((decoded[at] as Batch).bytes))], entries);
+        assert.deepEqual([...iterateEntries(batchSection((decoded[at] as Batch).bytes))], entries);
       }
     }),
     { numRuns: 300 },

@@ -77,7 +77,7 @@ describe('client protocol', () => {
       assert.throws(() => decodeReply(encodeMessage(message)), BAD_FRAME);
     }
     for (const request of Object.values(REQUESTS)) {
-      assert.throws(() => decodeMessage(encodeRequest(request)), BAD_FRAME);
+      assert.throws(() => decodeMessage(encodeRequest(request)), { code: /^BAD_(FRAME|BATCH)$/ });
       assert.throws(() => decodeReply(encodeRequest(request)), BAD_FRAME);
     }
     for (const reply of Object.values(REPLIES)) assert.throws(() => decodeRequest(encodeReply(reply)), BAD_FRAME);

@@ -1,5 +1,5 @@
 /**
- * The previous protocol stays as it was released. test/golden/protocol-16.json has the SHA-256 of each golden vector of that time,
+ * The previous protocol stays as it was released. test/golden/protocol-18.json has the SHA-256 of each golden vector of that time,
  * and the error codes that it knew. Nothing in that file is ever changed.
  */
 import assert from 'node:assert/strict';
@@ -85,6 +85,6 @@ describe('P39: the previous protocol', () => {
     const reasons: string[] = [];
     const link = { close: (_code: number, reason: string) => void reasons.push(reason) } as Link;
     answerRequests(link, PROTOCOL_MIN, () => assert.fail('it was served')).message(encodeRequest(REQUESTS.archived));
-    assert.match(reasons.join(), /archived needs protocol 17/);
+    assert.match(reasons.join(), /archived needs protocol 19/);
   });
 });

@@ -3,13 +3,16 @@
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
 import {
+  BULK_HEADROOM_BYTES,
   encodeBatch,
+  encodeBulkInPlace,
   encodeConfigurationBatch,
   encodeNoopBatch,
   encodeSkipBatch,
   encodeSwapBatch,
 } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
+import { encodePieces, pieceIn, toggleSalt } from '../../src/wire/blob.ts';
 import {
   type ClientReply,
   type ClientRequest,
@@ -21,7 +24,6 @@ import {
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
-import { piecesOf } from '../../src/wire/pack.ts';
 import { PackPlan } from '../../src/wire/pack-plan.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
@@ -58,7 +60,22 @@ const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentio
 const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 
 /** One batch of each kind. */
+function bulk(kind: 'body' | 'plan', length: number, content: Uint8Array) {
+  const withHeadroom = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), content]).subarray(BULK_HEADROOM_BYTES);
+  if (kind === 'body') toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
+  return encodeBulkInPlace(kind, place(7, 42), { pack: 42, offset: 0, length }, withHeadroom);
+}
+
+const BODY = bulk('body', 4096, [...encodePieces([Buffer.from('a photo')])][0]!);
+const head = new EntryWriter();
+head.append(Buffer.from('PUT a'));
+head.addPlace(0)({ pack: 42, offset: 0, length: 7 });
+
 export const BATCHES = {
+  body: BODY,
+  stub: BODY.stub!,
+  plan: bulk('plan', samplePlan().length, samplePlan()),
+  'command-with-body': encodeBatch({ ...place(7, 43), kind: 'command', count: 1, body: head.take().section }),
   noop: encodeNoopBatch(place(7, 41)),
   [SYNTHETIC_NAMES.batch]: encodeBatch({
     ...place(7, 42),
@@ -185,8 +202,9 @@ const BUNDLE: Descriptor = {
 };
 const PROOF = { provenMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
 
-const PIECE = [...piecesOf({ clusterId: 'c1'.repeat(16), id: 41 }, [Buffer.from('records')])][0]!;
-const CATALOG = { index: 90, through: 77, live: [41, 80] };
+/** A frame does not look into its piece. */
+const PIECE = Buffer.from('blocks and sums');
+const CATALOG = { index: 90, through: 77, live: [41, 80], open: [80] };
 
 export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRequest, { kind: K }> } = {
   propose: { kind: 'propose', request: 1, deadlineMillis: 5000, evenIfFull: true, ...entries('SET a 1', 'SET b 2') },
@@ -214,14 +232,26 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   },
   relay: { kind: 'relay', request: 0, leader: '10.0.0.11:7120' },
   watchWorkers: { kind: 'watchWorkers', request: 5 },
-  writeBlock: { kind: 'writeBlock', request: 6, block: 1, bytes: Buffer.from('state') },
-  completeObject: { kind: 'completeObject', request: 7, descriptor: BUNDLE },
+  beginBlob: { kind: 'beginBlob', request: 6, upload: 3, blob: { kind: 'pack', id: 41, size: 7 } },
+  writeBlob: { kind: 'writeBlob', request: 6, upload: 3, block: 1, piece: PIECE },
+  completeBlob: { kind: 'completeBlob', request: 7, upload: 3, descriptor: BUNDLE },
+  bodyPiece: { kind: 'bodyPiece', request: 1, piece: PIECE },
+  proposeBody: {
+    kind: 'proposeBody',
+    request: 1,
+    deadlineMillis: 5000,
+    evenIfFull: false,
+    bodyBytes: 7,
+    section: entries('PUT a').section,
+    piece: PIECE,
+  },
+  passTicket: { kind: 'passTicket', request: 6, ticket: Buffer.from('a ticket') },
+  keepBodies: { kind: 'keepBodies', request: 6, through: { index: 77, term: 7 } },
+  askSpace: { kind: 'askSpace', request: 6, bytes: 70_000 },
   proveObject: { kind: 'proveObject', request: 7, id: OBJECT_ID, proof: PROOF },
   discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
   listObjects: { kind: 'listObjects', request: 8 },
   describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
-  writePack: { kind: 'writePack', request: 6, pack: 41, piece: PIECE },
-  readPack: { kind: 'readPack', request: 6, pack: 41, block: 2, blocks: 64 },
   retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
   archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77 } },
   listPacks: { kind: 'listPacks', request: 6 },
@@ -235,12 +265,12 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     ],
     mac: Buffer.alloc(32, 0xab),
   },
-  assemblePack: { kind: 'assemblePack', request: 6, pack: 42, plan: samplePlan() },
+  awaitPack: { kind: 'awaitPack', request: 6, pack: 42, plan: { index: 43, term: 7 } },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
   swap: { kind: 'swap', request: 11, step: 'try', code: SHOP },
-  readBlock: { kind: 'readBlock', request: 9, id: OBJECT_ID, block: 1 },
+  readBlob: { kind: 'readBlob', request: 9, id: OBJECT_ID, block: 1, blocks: 64 },
 };
 
 /** More of one request: every kind of change of the members, but for the one above. */
@@ -255,10 +285,13 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
   ticketKey: { kind: 'ticketKey', request: 6, key: Buffer.alloc(32, 0xcd) },
-  packRanges: { kind: 'packRanges', request: 6, bytes: Buffer.from('blocks and sums') },
-  packsNoted: { kind: 'packsNoted', request: 6 },
-  packPiece: { kind: 'packPiece', request: 6, piece: PIECE },
-  packList: { kind: 'packList', request: 6, catalog: CATALOG, packs: [{ id: 41, size: 7, isDamaged: false }] },
+  noted: { kind: 'noted', request: 6 },
+  packList: {
+    kind: 'packList',
+    request: 6,
+    catalog: CATALOG,
+    packs: [{ id: 41, size: 7, isWhole: true, lastIndex: 45 }],
+  },
   proposed: {
     kind: 'proposed',
     request: 1,
@@ -281,7 +314,6 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
   membersChanged: { kind: 'membersChanged', request: 4 },
   workers: { kind: 'workers', request: 5, addresses: ['127.0.0.1:7201', '[::1]:7202'] },
   statusReply: { kind: 'statusReply', request: 3, status: { role: 'leader', term: 8 } },
-  objectStored: { kind: 'objectStored', request: 6 },
   objectDescription: { kind: 'objectDescription', request: 8, descriptor: BUNDLE },
   objectList: {
     kind: 'objectList',
@@ -294,7 +326,8 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
   skipped: { kind: 'skipped', request: 10 },
   swapped: { kind: 'swapped', request: 11 },
   snapshotDescription: { kind: 'snapshotDescription', request: 8, snapshot: SNAPSHOT },
-  objectBlock: { kind: 'objectBlock', request: 9, bytes: Buffer.from('state') },
+  blobPiece: { kind: 'blobPiece', request: 9, piece: PIECE },
+  space: { kind: 'space', request: 6, bytes: 2 ** 33 },
 };
 
 export const HANDSHAKES: { readonly hello: Hello; readonly welcome: Welcome; readonly refusal: Refusal } = {

@@ -3,6 +3,7 @@
 import { systemClock } from '../../service.ts';
 import { JSON_TYPE, joinMessages } from '../logs/format/json.ts';
 import type { Page } from '../logs/format/queries.ts';
+import { joined } from '../logs/format/records.ts';
 import { type Description, EXPIRY, isOffsetOf, mediaTypeOf } from '../logs/format/streams.ts';
 import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
 import type { Exchange } from './http/exchange.ts';
@@ -299,7 +300,8 @@ export class Chunk {
     this.end = this.start + records.length;
     this.isUpToDate = this.end === page.nextIndex;
     this.isLast = this.isUpToDate && page.isClosed;
-    this.body = mediaTypeOf(stream.contentType) === JSON_TYPE ? joinMessages(records) : Buffer.concat(records);
+    const body = mediaTypeOf(stream.contentType) === JSON_TYPE ? joinMessages(records) : joined(records);
+    this.body = Buffer.from(body.buffer, body.byteOffset, body.length);
   }
 
   get isEmpty(): boolean {
@@ -321,15 +323,35 @@ export class Chunk {
       ...(this.isUpToDate && { upToDate: true }),
     });
     // A browser's EventSource sends the last `id` back when it reconnects.
-    const data = this.isEmpty ? '' : `event: data\n${this.#dataLines()}\nid:${offset}\n\n`;
-    const id = this.isEmpty ? `id:${offset}\n` : '';
-    return Buffer.from(`${data}event: control\ndata:${control}\n${id}\n`, 'latin1');
+    if (this.isEmpty) return Buffer.from(`event: control\ndata:${control}\nid:${offset}\n\n`, 'latin1');
+    const [head, foot] = ['event: data\ndata:', `\nid:${offset}\n\nevent: control\ndata:${control}\n\n`];
+    if (!isText(this.#stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
+    const events = Buffer.allocUnsafe(head.length + copyLines(this.body, null) + foot.length);
+    events.write(head);
+    events.write(foot, head.length + copyLines(this.body, events.subarray(head.length)));
+    return events;
   }
+}
 
-  /** A reader drops one space after the colon, so a line that begins with a space gets another one. */
-  #dataLines(): string {
-    if (!isText(this.#stream)) return `data:${this.body.toString('base64')}`;
-    const lines = this.body.toString('latin1').split(/\r\n|\r|\n/);
-    return lines.map((line) => (line.startsWith(' ') ? `data: ${line}` : `data:${line}`)).join('\n');
+const [LINE_FEED, RETURN, SPACE] = [0x0a, 0x0d, 0x20];
+const NEXT_LINE = Buffer.from('\ndata:');
+
+/**
+ * Returns the length of `text` as data lines. It may have millions, so none becomes a string. A reader drops one space after the
+ * colon, so a line that begins with a space gets another one.
+ */
+function copyLines(text: Uint8Array, into: Uint8Array | null): number {
+  let length = 0;
+  const put = (byte: number): void => {
+    if (into !== null) into[length] = byte;
+    length++;
+  };
+  for (let at = 0, previous = LINE_FEED; at < text.length; previous = text[at++]!) {
+    const byte = text[at]!;
+    if (byte === SPACE && (previous === LINE_FEED || previous === RETURN)) put(SPACE);
+    if (byte !== LINE_FEED && byte !== RETURN) put(byte);
+    else if (byte === RETURN || previous !== RETURN)
+      for (let next = 0; next < NEXT_LINE.length; next++) put(NEXT_LINE[next]!);
   }
+  return length;
 }

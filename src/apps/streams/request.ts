@@ -1,5 +1,4 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
-import { MAX_ENTRY_BYTES } from '../../service.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { NAME } from '../logs/format/names.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
@@ -11,7 +10,6 @@ import { malformed, Refusal } from './refusal.ts';
 
 const ROOT = '/v1/stream/';
 /** Leaves room in a command for a consumer group to move the record to its dead-letter log. */
-const MAX_RECORD_BYTES = MAX_ENTRY_BYTES - 256;
 const MAX_MESSAGES = 250_000;
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
@@ -61,25 +59,12 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
 }
 
 export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
-  if (mediaType !== JSON_TYPE || body.length === 0) return slices(body);
+  if (body.length === 0) return [];
+  if (mediaType !== JSON_TYPE) return [body];
   const messages = splitMessages(body, MAX_MESSAGES);
   if (messages === null) throw malformed('the body is no JSON in UTF-8');
-  if (messages.length > MAX_MESSAGES || messages.some(({ length }) => length > MAX_RECORD_BYTES))
-    throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages, each of at most ${MAX_RECORD_BYTES} bytes`);
+  if (messages.length > MAX_MESSAGES) throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages`);
   return messages;
-}
-
-/** Cuts what is too long for one record, and not within a character of UTF-8, because an event may end there. */
-function slices(body: Uint8Array): Uint8Array[] {
-  if (body.length > 0 && body.length <= MAX_ENTRY_BYTES) return [body];
-  const records: Uint8Array[] = [];
-  for (let start = 0; start < body.length; ) {
-    let end = start + MAX_RECORD_BYTES;
-    for (let back = 0; back < 3 && ((body[end] ?? 0) & 0xc0) === 0x80; back++) end--;
-    records.push(body.subarray(start, end));
-    start = end;
-  }
-  return records;
 }
 
 export function producerIn(exchange: Exchange): Producer | null {

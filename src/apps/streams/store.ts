@@ -2,25 +2,18 @@
  * The storage behind the HTTP handlers: reads and writes of named logs. Its calls outlast elections: they go on for as
  * long as somebody waits for them.
  */
-import {
-  isScriptoriumError,
-  type LogService,
-  MAX_ENTRY_BYTES,
-  pause,
-  ScriptoriumError,
-  systemClock,
-} from '../../service.ts';
+import { isScriptoriumError, type LogService, pause, ScriptoriumError, systemClock } from '../../service.ts';
+import { PageFetcher } from '../logs/client/page-fetcher.ts';
 import { Sender } from '../logs/client/sender.ts';
-import { type Answer, decodeAnswers, STATUS } from '../logs/format/operations.ts';
-import { decodePage, encodeRead, type Page } from '../logs/format/queries.ts';
+import { isInBody } from '../logs/format/body.ts';
+import { type Answer, STATUS } from '../logs/format/operations.ts';
+import type { Page } from '../logs/format/queries.ts';
 import {
   type Absence,
   DESCRIBE_QUERY,
   DESCRIPTION,
   type Description,
   EXPIRY,
-  encodeParts,
-  encodeStreamOperation,
   graceMillis,
   STREAM_OPERATION,
   type StreamOperation,
@@ -48,6 +41,7 @@ const ONE_ATTEMPT: Waiter = { isAborted: true };
 export class StreamStore {
   readonly #service: LogService;
   readonly #sender: Sender;
+  readonly #pages: PageFetcher;
   /** By id: this worker's last renewal of a TTL, and until when it covers reads. */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
   #turn: { readonly end: Promise<void>; count: number } | null = null;
@@ -55,32 +49,21 @@ export class StreamStore {
 
   constructor(service: LogService) {
     this.#service = service;
+    this.#pages = new PageFetcher(service, {});
     this.#sender = new Sender(service, { deadlineMillis: WRITE_MILLIS });
   }
 
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
-    const encoded = encodeStreamOperation(operation);
-    const count = 'records' in operation ? operation.records.length : 0;
-    const bytes = encoded.length + OVERHEAD_BYTES.operation + OVERHEAD_BYTES.record * count;
+    const records = 'records' in operation && !isInBody(operation.records) ? operation.records : [];
+    const bytes = records.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES.record, OVERHEAD_BYTES.operation);
     if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes wait for the cluster');
     this.#pendingBytes += bytes;
     try {
       await this.#endOfTurn();
-      return await persist(() => this.#send(operation, encoded), waiter, mayRepeat(operation));
+      return await persist(() => this.#sender.send(operation), waiter, mayRepeat(operation));
     } finally {
       this.#pendingBytes -= bytes;
     }
-  }
-
-  #send(operation: StreamOperation, encoded: Uint8Array): Promise<Answer> {
-    if (encoded.length <= MAX_ENTRY_BYTES) return this.#sender.send(encoded, 'records' in operation);
-    return this.#sendInParts(encodeParts(operation.log, encoded));
-  }
-
-  async #sendInParts(parts: readonly Uint8Array[]): Promise<Answer> {
-    const result = (await this.#service.proposeBatch(parts, { deadlineMillis: WRITE_MILLIS })).results.at(-1);
-    if (result instanceof Uint8Array) return decodeAnswers(result, 1)[0] as Answer;
-    throw new ScriptoriumError('COMMAND_FAILED', 'the answer is lost', { outcome: 'unknown', cause: result });
   }
 
   /** A linearizable query. */
@@ -100,9 +83,10 @@ export class StreamStore {
 
   /** `from` 0 is the oldest record. */
   async page(log: string, from: number, limit: number, waitMillis: number, waiter: Waiter): Promise<Page> {
-    return decodePage(
-      await this.#query(encodeRead({ log, from, sinceMillis: 0, limit, waitMillis }), waiter, waitMillis),
-    );
+    const query = { log, from, sinceMillis: 0, limit, waitMillis };
+    const ask = (question: Uint8Array) => this.#query(question, waiter, waitMillis);
+    // Those who wait at the end share the worker's page. Others get the buffers that the scribes have sent.
+    return await (waitMillis > 0 ? this.#pages.fromWorker(ask, query) : this.#pages.forReader(ask)(query));
   }
 
   /** Resolves when the stream is sure to last for its TTL from now on; with false if it is too late for that. */

@@ -29,6 +29,13 @@ export interface BlockLimits {
   readonly blocksInFlight: number;
 }
 
+/** The batch that begins with the entry `index` lies at the byte `position` of a segment's file. */
+export interface BatchLocation {
+  readonly index: number;
+  readonly segment: number;
+  readonly position: number;
+}
+
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
@@ -50,7 +57,15 @@ export interface NativeJournal {
   truncateSuffix(sublog: number, fromIndex: number): number;
   truncatePrefix(sublog: number, index: number, term: number): number;
   saveCommitHint(sublog: number, index: number, term: number): number;
-  read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array>;
+  read(
+    sublog: number,
+    fromIndex: number,
+    maxBytes: number,
+    memory?: Uint8Array,
+    asStubs?: boolean,
+  ): Promise<Uint8Array>;
+  findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
+  giveUpFreeSegments(): void;
   repair(batch: Uint8Array): number;
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;
@@ -166,6 +181,11 @@ interface Addon {
   planRepair(directory: string): Promise<NativeRepairPlan>;
   repair(directory: string, cut: CutPlace | null): Promise<Repaired>;
   probeDisk(directory: string, writes: number): Promise<NativeDiskProbe>;
+  sumBlocks(data: Uint8Array, sums: Uint8Array): void;
+  /** For each read: descriptor, position, memory. Nothing need be aligned. Resolves with each one's bytes read, or negated errno. */
+  readAt(...reads: (number | Uint8Array)[]): Promise<number[]>;
+  /** Reserves disk space for the first `bytes` of an open file. */
+  allocate(descriptor: number, bytes: number): Promise<void>;
   /** The address of the first byte, modulo 4096. */
   offsetInPage(bytes: Uint8Array): number;
   holdMemory(): number;
@@ -230,6 +250,16 @@ export function plainCrc32c(bytes: Uint8Array, start = 0, end = bytes.length): n
 
 /** Returns the CRC32C checksum of `bytes[start, end)`, by default of all bytes, as an unsigned 32-bit number. */
 export const crc32c: (bytes: Uint8Array, start?: number, end?: number) => number = binary?.crc32c ?? plainCrc32c;
+
+function plainSumBlocks(data: Uint8Array, sums: Uint8Array): void {
+  const view = new DataView(sums.buffer, sums.byteOffset, sums.length);
+  const bytes = (4 * data.length) / sums.length;
+  for (let block = 0; 4 * block < sums.length; block++)
+    view.setUint32(4 * block, crc32c(data, block * bytes, (block + 1) * bytes), true);
+}
+
+/** Cuts `data` into equal blocks, one for each u32 of `sums`, and writes the CRC32C of each there. */
+export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.sumBlocks ?? plainSumBlocks;
 
 /**
  * Starts a helper process that shares this process's memory. If this process is killed, Linux then need not free the

@@ -52,10 +52,9 @@ export class ScribeReads {
     const token = this.#nextToken++;
     this.#pending.set(token, { to, read, truncations: this.#log.truncations });
     const maxBytes = Math.min(read.maxBytes, MAX_READ_BYTES);
-    return {
-      send: null,
-      read: { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes },
-    };
+    const range = { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes };
+    // A worker may have to replicate what is not committed, once it leads. It cannot do that with a stub.
+    return { send: null, read: read.takesStubs === true ? { ...range, stubsThrough: commit.index } : range };
   }
 
   answer(token: number, batches: readonly Batch[], commit: EntryId): readonly Send[] {

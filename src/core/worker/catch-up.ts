@@ -283,7 +283,7 @@ export class CatchUp {
     piece.number = this.#state.nextRequest();
     piece.heardAt = this.#state.now;
     const { donor, number: request, prev, asOf, maxBytes } = piece;
-    this.#state.send(donor, { kind: 'read', request, prev, asOf, maxBytes });
+    this.#state.send(donor, { kind: 'read', request, prev, asOf, maxBytes, takesStubs: true });
   }
 
   /** The scribe refused to send entries: its log differs from what this worker expected just before them. */

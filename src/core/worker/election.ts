@@ -11,6 +11,7 @@ import {
   compareIds,
   type EntryId,
   type Index,
+  isStub,
   type LoggedConfiguration,
   type StorageUuid,
   sameId,
@@ -227,7 +228,13 @@ export class Election {
       else this.#phase = 'probing';
       return GOING;
     }
-    const { log } = this.#state;
+    const { log, commit } = this.#state;
+    // A leader must be able to replicate what is not committed. So it reads that again with its content, if any voter has it.
+    const stub = log.between(commit, log.wholeAfter.index).find(isStub);
+    if (stub !== undefined) {
+      this.#state.truncateFrom(stub.firstIndex);
+      this.#state.accepted = Math.min(this.#state.accepted, log.tail.index);
+    }
     const target = answers.reduce((best, [, { tail }]) => (compareIds(tail, best) > 0 ? tail : best), log.tail);
     if (sameId(target, log.tail)) return this.#caughtUp();
     if (target.index <= this.#state.commit) {
@@ -330,6 +337,8 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
+    // The leader that has asked this worker to take over may have gone on, and sent a stub.
+    if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
     if (isVoteQuorum(configuration, granted))
       return { kind: 'won', term: this.#term, caughtUp: this.#votersAtOurTail() };
     const mayGrant = (uuid: StorageUuid): boolean => !this.#votes.has(scribeKey(uuid)) || granted(uuid);

@@ -108,6 +108,8 @@ class Progress {
   }
 }
 
+const asStubs = (batches: readonly Batch[]): readonly Batch[] => batches.map((batch) => batch.stub ?? batch);
+
 export class Followers {
   readonly #state: WorkerState;
   /** Provides the number of the newest ReadIndex round, which every append carries (R19). */
@@ -343,7 +345,8 @@ export class Followers {
     if (durable.index > log.tail.index || (durable.index >= log.base.index && !log.terms.holds(durable)))
       return progress;
     progress.acknowledged(durable.index, now);
-    if (progress.mode === 'probe' || (progress.mode === 'fetch' && progress.match >= log.base.index)) progress.stream();
+    if (progress.mode === 'probe' || (progress.mode === 'fetch' && progress.match >= this.#baseFor(key).index))
+      progress.stream();
     return progress;
   }
 
@@ -369,8 +372,9 @@ export class Followers {
       if (commit > 0) this.#tellToFetch(key, progress, log.terms.idAt(commit));
       return;
     }
-    if (progress.mode !== 'fetch' && progress.next - 1 < log.base.index) progress.fetch();
-    if (progress.mode === 'fetch') this.#tellToFetch(key, progress, log.base);
+    const base = this.#baseFor(key);
+    if (progress.mode !== 'fetch' && progress.next - 1 < base.index) progress.fetch();
+    if (progress.mode === 'fetch') this.#tellToFetch(key, progress, base);
     else if (progress.mode === 'replicate') this.#stream(key, progress);
     else if (!progress.waiting) {
       progress.waiting = true;
@@ -378,10 +382,17 @@ export class Followers {
     }
   }
 
+  /** What this follower needs up to this entry, it must read from a scribe. */
+  #baseFor(key: PeerKey): EntryId {
+    const { log } = this.#state;
+    return this.#learners.has(key) ? log.base : log.wholeAfter;
+  }
+
   #stream(key: PeerKey, progress: Progress): void {
     const { log, options } = this.#state;
     while (progress.next <= log.tail.index && progress.hasSpace(options)) {
-      const batches = log.slice(progress.next, options.maxAppendBytes);
+      const whole = log.slice(progress.next, options.maxAppendBytes);
+      const batches = this.#learners.has(key) ? asStubs(whole) : whole;
       this.#append(key, progress, batches, false);
       let bytes = 0;
       for (const batch of batches) bytes += batch.bytes.length;
@@ -396,7 +407,7 @@ export class Followers {
     if (progress.relayCostBytes >= options.quietLogBytes || !progress.hasSpace(options)) return;
     // A learner that has acknowledged nothing may have another log, and one that reads from a scribe is behind.
     if (progress.match === 0 || sent >= commit || sent < Math.max(log.base.index, progress.fetchUpTo)) return;
-    const batches = log.between(sent, commit);
+    const batches = asStubs(log.between(sent, commit));
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
     progress.relayCostBytes += APPEND_COST_BYTES + bytes;
     if (progress.relayCostBytes > options.quietLogBytes) return;
@@ -404,8 +415,13 @@ export class Followers {
     progress.sent(commit, bytes);
   }
 
-  /** Tell learners of a new commit index at once. Scribes learn it from the next append. */
-  tellLearners(): void {
+  /** Tell learners of a new commit index at once. Scribes learn it from the next append, unless readers need a body from them. */
+  tellCommit(): void {
+    for (const key of this.#state.scribes) {
+      const progress = this.#progress.get(key);
+      if (progress?.mode === 'replicate' && progress.sentCommit < this.#state.committedBulk)
+        this.#append(key, progress, [], true);
+    }
     for (const key of this.#learners) {
       const progress = this.#progress.get(key) as Progress;
       this.supply(key, progress);
@@ -449,7 +465,7 @@ export class Followers {
       shared !== null &&
       shared.prev.index === prev.index &&
       shared.batches.length === batches.length &&
-      (batches.length === 0 || shared.batches[batches.length - 1] === batches[batches.length - 1]) &&
+      batches.every((batch, position) => batch === shared.batches[position]) &&
       shared.commit === commit &&
       shared.round === round &&
       shared.echo === echo;

@@ -269,7 +269,7 @@ export class Leadership {
     state.advanceCommit(durable);
     this.#followers.tellRemoved();
     this.#beginReads();
-    this.#followers.tellLearners();
+    this.#followers.tellCommit();
   }
 
   #askAdmissions(): void {

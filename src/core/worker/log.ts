@@ -4,7 +4,7 @@
  */
 import { assert } from '../assert.ts';
 import { TermMap } from '../term-map.ts';
-import { type Batch, type EntryId, type Index, lastIndex } from '../types.ts';
+import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../types.ts';
 
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
@@ -18,6 +18,8 @@ export class VolatileLog {
   readonly terms: TermMap;
   #batches: (Batch | undefined)[] = [];
   #head = 0;
+  /** The last stub, if that is after `base`. */
+  #lastStub: Index = 0;
   #bytes = 0;
   #unappliedBytes = 0;
   #applied: Index;
@@ -32,6 +34,11 @@ export class VolatileLog {
 
   get base(): EntryId {
     return this.terms.base;
+  }
+
+  /** What follows this entry can be sent to a scribe. */
+  get wholeAfter(): EntryId {
+    return this.#lastStub > this.base.index ? this.terms.idAt(this.#lastStub) : this.base;
   }
 
   get tail(): EntryId {
@@ -50,6 +57,7 @@ export class VolatileLog {
     assert(batch.firstIndex === this.tail.index + 1, 'batches are adjacent');
     this.terms.append(batch.count, batch.term);
     this.#batches.push(batch);
+    if (isStub(batch)) this.#lastStub = batch.firstIndex;
     this.#bytes += batch.bytes.length;
     this.#unappliedBytes += batch.bytes.length;
     this.#timestampMillis = Math.max(this.#timestampMillis, batch.timestampMillis);
@@ -63,6 +71,7 @@ export class VolatileLog {
       this.#bytes -= length;
       this.#unappliedBytes -= length;
     }
+    if (this.#lastStub >= from) this.#lastStub = this.between(this.base.index, from).findLast(isStub)?.firstIndex ?? 0;
   }
 
   /**

@@ -54,6 +54,8 @@ export class WorkerState {
   leader: KnownLeader | null = null;
   /** Last index accepted from the newest leader. Catching up never truncates entries up to this index. */
   accepted: Index = 0;
+  /** The last bulk batch that is committed. */
+  committedBulk: Index = 0;
   now: number;
   changed = false;
   /** Bytes to request per catch-up read. Halved when a scribe times out, so that catching up works over slow links. */
@@ -232,6 +234,7 @@ export class WorkerState {
     for (const batch of this.log.between(this.#commit, index)) {
       this.#commits.push(batch);
       this.#commit = lastIndex(batch);
+      if (batch.place !== undefined) this.committedBulk = this.#commit;
     }
     while ((this.#loggedConfigurations[1]?.id.index ?? Number.POSITIVE_INFINITY) <= this.#commit) {
       this.#loggedConfigurations.shift(); // a newer configuration is committed, so this one is never needed again

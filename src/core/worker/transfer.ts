@@ -67,13 +67,15 @@ export class Transfer {
 
   advance(): void {
     const pendingTransfer = this.#pendingTransfer;
-    const { log, term, identity } = this.#state;
+    const { log, term, identity, commit } = this.#state;
     if (
       pendingTransfer === null ||
       pendingTransfer.told ||
       this.#followers.acknowledgedBy(pendingTransfer.to).index < log.tail.index
     )
       return;
+    // The other worker has only their stubs, and would have to read them from a scribe.
+    if (log.between(commit, log.tail.index).some(({ stub }) => stub !== undefined)) return;
     pendingTransfer.told = true;
     this.#wasOffered = true;
     this.#state.send(pendingTransfer.to, { kind: 'takeOver', term, incarnation: identity.incarnation, tail: log.tail });

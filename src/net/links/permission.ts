@@ -31,12 +31,14 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   status: EVERYBODY,
   listObjects: EVERYBODY,
   describeObject: EVERYBODY,
-  readBlock: EVERYBODY,
-  readPack: KEEPERS,
+  readBlob: EVERYBODY,
   listPacks: KEEPERS,
   askTicketKey: OPERATORS,
   readRanges: USERS,
+  passTicket: USERS,
   propose: USERS,
+  proposeBody: USERS,
+  bodyPiece: USERS,
   query: USERS,
   watchWorkers: USERS,
   proposeSynthetic: OPERATORS,
@@ -48,12 +50,14 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   measureDisk: OPERATORS,
   probeDisk: OPERATORS,
   override: OPERATORS,
-  writeBlock: OPERATORS,
-  completeObject: OPERATORS,
+  beginBlob: OPERATORS,
+  writeBlob: OPERATORS,
+  completeBlob: OPERATORS,
   proveObject: OPERATORS,
   discardObject: OPERATORS,
-  writePack: OPERATORS,
-  assemblePack: OPERATORS,
+  awaitPack: OPERATORS,
+  keepBodies: OPERATORS,
+  askSpace: OPERATORS,
   retainPacks: OPERATORS,
   archived: OPERATORS,
   holdPacks: OPERATORS,
@@ -89,8 +93,10 @@ export const kindsBetween = (sender: Sender, receiver: PeerRole): ReadonlySet<Me
   KINDS_BY_WAY.get(`${sender} to ${receiver}`) ?? new Set();
 
 /** The refusal of a request that the caller's certificate does not allow; otherwise null. */
-export function whyForbidden(certified: CertifiedName | null, { kind, request }: ClientRequest): Failure | null {
-  if (certified === null || REQUESTS[kind].includes(certified.role)) return null;
+export function whyForbidden(certified: CertifiedName | null, call: ClientRequest): Failure | null {
+  const { kind, request } = call;
+  const roles = kind === 'readBlob' && typeof call.id === 'number' ? KEEPERS : REQUESTS[kind];
+  if (certified === null || roles.includes(certified.role)) return null;
   const message = `the certificate of ${certified.role} ${certified.id} does not allow ${kind}`;
   return { kind: 'failure', request, code: 'FORBIDDEN', outcome: 'not-executed', message, leader: null };
 }

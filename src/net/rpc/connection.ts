@@ -3,6 +3,7 @@
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
+import { sizeOf } from '../../wire/blob.ts';
 import {
   type ClientCall,
   type ClientReply,
@@ -155,21 +156,22 @@ export class Connection {
    * Send a request. The reply may report a failure. Rejects with CONNECTION_LOST if the link ends before the reply, and with
    * WRONG_PROTOCOL, before anything is sent, if the server is too old for the request.
    */
-  request(encode: (request: number) => Uint8Array): Promise<ClientReply> {
+  request(encode: (request: number) => Uint8Array | readonly Uint8Array[]): Promise<ClientReply> {
     if (this.#closed !== null) return Promise.reject(new ScriptoriumError('UNREACHABLE', this.#closed.message));
     const request = this.#nextRequest++;
-    const frame = encode(request);
-    const tooNew = this.#whyTooNew(frame);
+    const encoded = encode(request);
+    const frames: readonly Uint8Array[] = Array.isArray(encoded) ? encoded : [encoded];
+    const tooNew = this.#whyTooNew(frames[0]!);
     if (tooNew !== null) return Promise.reject(new ScriptoriumError(tooNew.code, `${this.address}: ${tooNew.message}`));
-    if (this.#link.outboxBytes + frame.length > MAX_QUEUED_BYTES) {
+    if (this.#link.outboxBytes + sizeOf(frames) > MAX_QUEUED_BYTES) {
       const queued = `${this.#link.outboxBytes} bytes are queued to ${this.address}, the bound is ${MAX_QUEUED_BYTES}`;
       return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.set(request, { resolve, reject });
       this.#sweepLater();
-      // If the link is closing, the frame was not queued. Nothing was sent, so the request may be retried.
-      if (!this.#link.send(frame) && this.#waiting.delete(request)) {
+      // If the link is closing, the last frame was not queued, so the request may be retried.
+      if (!frames.every((frame) => this.#link.send(frame)) && this.#waiting.delete(request)) {
         reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
       }
     });

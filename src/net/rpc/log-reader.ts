@@ -6,7 +6,7 @@
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
-import type { Message, PeerKey, ReadReply } from '../../core/messages.ts';
+import type { Message, PeerKey, Read, ReadReply } from '../../core/messages.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
 import { callerKey } from '../links/client-limits.ts';
 import { Links } from '../links/links.ts';
@@ -43,6 +43,8 @@ export interface LogReaderOptions extends Access {
   readonly after?: EntryId;
   /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
   readonly isThrottled?: () => boolean;
+  /** Whether bulk batches must come with their content. Default: their stubs will do. */
+  readonly withBulk?: boolean;
 }
 
 /**
@@ -50,7 +52,7 @@ export interface LogReaderOptions extends Access {
  * entries were dropped, CORRUPT if its disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
  */
 export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
-  const link = await ReadLink.open(options);
+  const link = await ReadLink.open({ withBulk: true, ...options });
   try {
     let prev = options.after ?? ORIGIN;
     let next = link.read(1, prev);
@@ -291,6 +293,7 @@ class ReadLink {
   readonly #links: Links;
   readonly #address: string;
   readonly #isThrottled: () => boolean;
+  readonly #form: Pick<Read, 'takesStubs'>;
   /** The shortest time in which a request was answered; null before the first answer. */
   #roundTripMillis: number | null = null;
   #peer: PeerKey | null = null;
@@ -299,9 +302,10 @@ class ReadLink {
 
   private constructor(
     transport: Transport,
-    { clusterId, security, address, isThrottled = () => false }: LogReaderOptions,
+    { clusterId, security, address, isThrottled = () => false, withBulk = false }: LogReaderOptions,
   ) {
     this.#isThrottled = isThrottled;
+    this.#form = withBulk ? {} : { takesStubs: true };
     this.#address = address;
     this.#links = new Links({
       transport,
@@ -345,7 +349,8 @@ class ReadLink {
     const maxBytes = this.#isThrottled() ? throttledBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
     const sentAt = systemClock.now();
     const sent =
-      this.#closing === null && this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
+      this.#closing === null &&
+      this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes, ...this.#form });
     if (!sent) this.#settle(null);
     const message = await answer;
     if (message?.kind !== 'readReply') throw this.#unreachable('the link ended');

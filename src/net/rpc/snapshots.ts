@@ -3,11 +3,12 @@
  * proven one is listed, spreads to the other scribes, and lets them drop their log.
  */
 import { systemClock } from '../../base/clock.ts';
+import type { Blocks } from '../../wire/checked-blocks.ts';
 import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../wire/objects.ts';
 import { MANIFEST, type Snapshot } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
 import type { Connection } from './connection.ts';
-import { type Blocks, checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
+import { checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
 import { ask, askQuorum, failure, withPeers } from './peers.ts';
 
 /** A manifest without what the blocks tell. */
@@ -51,7 +52,7 @@ export function markProven(
   const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
   const call = { kind: 'proveObject', id: idOfSnapshot(snapshot), proof } as const;
   return withPeers(access, scribes, signal, async (links) => {
-    const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'objectStored'));
+    const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
     if (answers.length < quorum)
       throw failure(
         `it takes ${quorum} of ${links.length} scribes to note that a snapshot is proven`,

@@ -5,17 +5,9 @@
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import {
-  blocksTouchedBy,
-  checkedBytesOf,
-  fitsTicket,
-  MAX_TICKET_BLOCKS,
-  macOf,
-  type PackRange,
-  RANGES,
-  slotsOf,
-  TICKET,
-} from '../../wire/ticket.ts';
+import type { PackRange } from '../../core/types.ts';
+import { checked, MAX_PIECE_BLOCKS, pieceIn } from '../../wire/blob.ts';
+import { blocksOf, fitsTicket, macOf, RANGES, TICKET, type Ticket } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
@@ -32,7 +24,7 @@ export class TicketIssuer {
     if (!fitsTicket(ranges))
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `a ticket is for 1 to ${MAX_TICKET_BLOCKS} blocks, and no range is empty; split the ranges`,
+        `a ticket is for 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range is empty; make several tickets`,
       );
     if (systemClock.now() >= this.#renewAt) this.#renew(scribes);
     return this.#sign(scribes, ranges) ?? (await this.#renewal.then(() => this.#sign(scribes, ranges)));
@@ -60,7 +52,7 @@ export class TicketIssuer {
 }
 
 /** Reads under way are kept below what one scribe takes on one link. A small one counts as MIN_READ_BLOCKS. */
-const MAX_READING_BLOCKS = 384;
+const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
 
 /** Bounds the reads of packs that one caller has under way. */
@@ -81,42 +73,42 @@ const REDIAL_MILLIS = 10_000;
 const IDLE_MILLIS = 15_000;
 
 export class TicketReader {
-  readonly #access: Access;
   readonly #peers: Peers;
   readonly #window = new ReadWindow();
   /** Those who owe an answer, once for each. */
   readonly #asked: Peer[] = [];
   readonly #dialledAt = new WeakMap<Peer, number>();
   #firstLink = Promise.resolve();
-  #isCutOff = false;
+  /** True if the last read has found no link to any scribe. */
+  isCutOff = false;
   #reading = 0;
   #hasRead = false;
   #cancelIdle: (() => void) | null = null;
 
   constructor(access: Access) {
-    this.#access = access;
     this.#peers = new Peers(access);
   }
 
-  /** Resolves with the checked bytes of each range. No scribe is asked once `isWanted` returns false. */
-  async read(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array[]> {
-    const { ranges, scribes } = TICKET.decode(ticket);
+  /** Resolves with the checked piece, in the frame in which it came. No scribe is asked once `isWanted` returns false. */
+  async read({ ranges, scribes }: Ticket, isWanted: () => boolean): Promise<Uint8Array> {
+    const blocks = blocksOf(ranges);
     const macs = new Map(scribes.map(({ address, mac }) => [address, mac]));
     const peers = this.#peers.at([...macs.keys()]);
-    const readFrom = async (scribe: Peer): Promise<Uint8Array[]> => {
-      if (!isWanted()) return [];
+    const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
+      if (!isWanted()) throw new ScriptoriumError('CLOSED', 'nobody waits for these ranges any more');
       const call = { kind: 'readRanges', ranges, mac: macs.get(scribe.address)! } as const;
       this.#asked.push(scribe);
-      const { bytes } = await ask(scribe, call, 'packRanges').finally(() =>
+      const { piece } = await ask(scribe, call, 'blobPiece').finally(() =>
         this.#asked.splice(this.#asked.indexOf(scribe), 1),
       );
-      return slotsOf(ranges, bytes).map((slot) => checkedBytesOf(this.#access.clusterId, slot));
+      checked(pieceIn(piece, blocks), 'its reply');
+      return piece;
     };
     this.#reading++;
     this.#closeWhenIdle();
     try {
       await this.#reach(peers);
-      return await this.#window.run(blocksTouchedBy(ranges), () =>
+      return await this.#window.run(blocks, () =>
         askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, SECOND_SCRIBE_MILLIS),
       );
     } finally {
@@ -142,10 +134,9 @@ export class TicketReader {
     );
     for (const scribe of due) this.#dialledAt.set(scribe, now);
     if (due.length > 0) this.#firstLink = firstLinkTo(due);
-    if (!this.#isCutOff && !scribes.some(isOpen)) await this.#firstLink;
-    this.#isCutOff = !scribes.some(isOpen);
-    if (this.#isCutOff)
-      throw new ScriptoriumError('UNREACHABLE', 'this client reaches no scribe; read through a worker');
+    if (!this.isCutOff && !scribes.some(isOpen)) await this.#firstLink;
+    this.isCutOff = !scribes.some(isOpen);
+    if (this.isCutOff) throw new ScriptoriumError('UNREACHABLE', 'no scribe of this ticket can be reached');
   }
 
   #closeWhenIdle(): void {

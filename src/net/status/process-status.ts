@@ -18,8 +18,8 @@ export interface HostStatus {
   /** The version of Scriptorium, and that of Node. */
   readonly version: string;
   readonly node: string;
-  /** The newest protocol that the server speaks. One of protocol 16 does not say it. */
-  readonly protocol?: number;
+  /** The newest protocol that the server speaks. */
+  readonly protocol: number;
   /** The clock of the machine when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
   /** File descriptors that the process has open, and how many it may have (`ulimit -n`); null if the system does not tell. */

@@ -1,16 +1,9 @@
-/** What the status of servers tells of their protocols. It may be the status of an older build, which tells less. */
+/** What the status of servers tells of their protocols. */
 import { membersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
 import { REMEMBERED_MILLIS } from '../links/older-workers.ts';
-import type { ScribeStatus, WorkerStatus } from './status.ts';
-
-/** The last protocol whose servers do not name it in their status. */
-const UNNAMED_PROTOCOL = 16;
-
-/** The newest protocol that a server speaks. */
-export const protocolOfServer = ({ host }: Pick<ScribeStatus | WorkerStatus, 'host'>): number =>
-  host.protocol ?? UNNAMED_PROTOCOL;
+import type { ScribeStatus } from './status.ts';
 
 /**
  * Names each server that is not known to speak `protocol`: every member, voter or not, that is older or is not among
@@ -25,7 +18,7 @@ export function whoIsBehind(
   const members = membersOf(configuration).flatMap(({ scribeId, storageUuid, address }) => {
     const status = scribes.find((scribe) => scribe.storageUuid === storageUuid);
     if (status === undefined) return `scribe ${scribeId} at ${address} does not answer`;
-    const spoken = protocolOfServer(status);
+    const spoken = status.host.protocol;
     return spoken < protocol ? `scribe ${scribeId} speaks ${spoken}` : [];
   });
   const workers = new Map<string, string>();

@@ -12,13 +12,11 @@ import type { SparesStatus } from './zones.ts';
 
 /** An object that a scribe does not have whole. */
 export interface IncompleteObject {
-  /** Empty, with the kind `snapshot`, if the damage does not let the scribe tell which object it is. */
   readonly id: string;
+  /** `snapshot`, without an index, if the damage does not let the scribe tell. */
   readonly kind: 'snapshot' | 'bundle';
   /** For a snapshot, the last log entry that it covers. */
   readonly index: number | null;
-  /** Number of blocks that are damaged, or still lacking. */
-  readonly blocks: number;
 }
 
 /** The snapshots and bundles of code on a scribe's disk. */
@@ -29,13 +27,13 @@ export interface ObjectsStatus {
   readonly damaged: readonly IncompleteObject[];
   /** At most 16. Another scribe has them, and this one is fetching them. */
   readonly missing: readonly IncompleteObject[];
-  /** Number of blocks that were repaired since this scribe started. */
-  readonly repairedBlocks: number;
+  /** Number of damaged objects that were replaced since this scribe started. */
+  readonly repaired: number;
   /** Why the last attempt to fetch or repair has failed; null if it has not. */
   readonly lastError: string | null;
 }
 
-/** The packs on a scribe's disk: files with the older records of named logs. */
+/** The packs on a scribe's disk: the bodies of commands, and the older records of named logs. */
 export interface PacksStatus {
   readonly held: number;
   readonly bytes: number;
@@ -82,7 +80,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly durableIndex: number;
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
-  /** The part of it that follows the newest snapshot. For entries from before the scribe's start, it is an estimate. */
+  /** The part of it that follows the newest snapshot, less most of the bodies in use. For entries from before the scribe's start, it is an estimate. */
   readonly logBytesSinceSnapshot: number;
   /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
   readonly isShortOfSpace: boolean;

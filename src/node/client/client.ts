@@ -11,15 +11,19 @@ import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
 import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { ask } from '../../net/rpc/peers.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { TicketReader } from '../../net/rpc/tickets.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
-import { type ClientRequest, encodeRequest, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
+import { checked, pieceIn } from '../../wire/blob.ts';
+import { type ClientRequest, encodeRequest, encodeWithBody, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import { rangesIn } from '../../wire/pack.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
+import { blocksOf, TICKET } from '../../wire/ticket.ts';
 import { Batcher } from './batcher.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkBytes, checkChange, checkQuery } from './commands.ts';
@@ -28,6 +32,7 @@ import { LeaderFinder } from './leader-finder.ts';
 import {
   type Applied,
   type AppliedBatch,
+  type BodyOptions,
   type CallOptions,
   checkCallOptions,
   type LogService,
@@ -167,7 +172,7 @@ export class Client implements LogService {
     }
   }
 
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
     return this.#proposer.propose(command, options);
   }
 
@@ -218,15 +223,24 @@ export class Client implements LogService {
   async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkOpen();
     checkBytes('a ticket', ticket);
-    return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
+    const decoded = TICKET.decode(ticket);
+    const piece = await this.#calls.start<Uint8Array>(options, (call) => {
       call.ended = () => systemClock.now() >= call.deadlineAt && this.#tickets.abort();
+      const throughWorker = async (error: unknown): Promise<Uint8Array> => {
+        if (!this.#tickets.isCutOff || call.settled) throw error;
+        const connection = this.#near?.connection() ?? (await this.#finder.connection());
+        const answer = await ask(connection, { kind: 'passTicket', ticket }, 'blobPiece');
+        return checked(pieceIn(answer.piece, blocksOf(decoded.ranges)), 'the reply of a worker').data;
+      };
       this.#tickets
-        .read(ticket, () => !call.settled)
+        .read(decoded, () => !call.settled)
+        .catch(throughWorker)
         .then(
-          (ranges) => call.resolve(ranges),
+          (bytes) => call.resolve(bytes),
           (error: unknown) => call.reject(error),
         );
     });
+    return rangesIn(piece, decoded.ranges);
   }
 
   /**
@@ -311,7 +325,9 @@ export class Client implements LogService {
   #gather(outgoing: Outgoing): void {
     const { call, commands } = outgoing;
     const frames = call.isSynthetic ? this.#syntheticFrames : this.#commandFrames;
-    frames.batchFor(commands.bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
+    // A command with a body has frames of its own.
+    const bytes = commands.body === undefined ? commands.bytes : MAX_FRAME_FILL_BYTES;
+    frames.batchFor(bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }
 
   async #send(gathered: readonly Outgoing[]): Promise<void> {
@@ -322,8 +338,17 @@ export class Client implements LogService {
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
-      const answer = await this.#exchange(connection, proposalOf(frame, memory), frame, memory);
-      framePool.give(memory); // only an answer shows that the link has sent it
+      const [{ commands }, build] = [frame[0]!, proposalOf(frame, memory)];
+      const { body, isBodyLent } = commands;
+      const encode = (request: number) =>
+        body === undefined
+          ? encodeRequest(build(request), memory)
+          : encodeWithBody(build(request), body, !isBodyLent || undefined);
+      commands.isBodyLent = true;
+      const answer = await this.#exchange(connection, encode, frame);
+      // Only an answer shows that the link has sent it.
+      framePool.give(memory);
+      commands.isBodyLent = isBodyLent;
       settle(frame, answer);
     } catch (error) {
       const pause = this.#backoff.next();
@@ -346,7 +371,9 @@ export class Client implements LogService {
           const connection = near?.connection() ?? (await this.#finder.connection());
           if (call.settled) return;
           const sent = repeats === 'once' ? [{ call }] : [];
-          call.resolve(await this.#exchange(connection, (request) => build(request, call.remainingMillis), sent));
+          call.resolve(
+            await this.#exchange(connection, (request) => encodeRequest(build(request, call.remainingMillis)), sent),
+          );
         } catch (error) {
           call.retry(error, this.#backoff.next(), () => void attempt());
         }
@@ -357,12 +384,11 @@ export class Client implements LogService {
 
   async #exchange(
     connection: Connection,
-    build: (request: number) => ClientRequest,
+    encode: Parameters<Connection['request']>[0],
     frame: readonly { readonly call: { sent: boolean } }[],
-    memory?: Buffer,
   ): Promise<Answer> {
     for (const { call } of frame) call.sent = true;
-    const reply = await connection.request((request) => encodeRequest(build(request), memory));
+    const reply = await connection.request(encode);
     if (reply.kind !== 'failure') {
       this.#backoff.reset();
       return reply;
@@ -391,7 +417,10 @@ const inZone = (access: Access, zone: string | undefined): Access => ({
   },
 });
 
-function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
+function proposalOf(
+  frame: readonly Outgoing[],
+  memory: Buffer,
+): (request: number) => Extract<ClientRequest, { count: number }> {
   const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);
   for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
   const { count, section } = writer.take();

@@ -3,9 +3,9 @@
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, optionsCheck } from '../../base/options.ts';
-import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { MAX_BODY_BYTES, MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import { MAX_BODY_BYTES } from '../../wire/batch/batch.ts';
+import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../../wire/client-protocol.ts';
@@ -18,6 +18,15 @@ export function checkCommand(command: Uint8Array): void {
     throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`);
 }
 
+/** Throws BAD_OPTION or TOO_LARGE. */
+export function checkBody(body: unknown): asserts body is Uint8Array {
+  checkBytes('a body', body);
+  const { length } = body as Uint8Array;
+  if (length === 0) throw new ScriptoriumError('BAD_OPTION', 'a body must have at least one byte');
+  if (length > MAX_BODY_BYTES)
+    throw new ScriptoriumError('TOO_LARGE', `a body has ${length} bytes, the bound is ${MAX_BODY_BYTES}; split it`);
+}
+
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */
 export function checkCommands(commands: readonly Uint8Array[]): number {
   if (!Array.isArray(commands) || commands.length === 0)
@@ -27,8 +36,11 @@ export function checkCommands(commands: readonly Uint8Array[]): number {
     checkCommand(command);
     bytes += ENTRY_HEADER_BYTES + command.length;
   }
-  if (bytes > MAX_BODY_BYTES) {
-    throw new ScriptoriumError('TOO_LARGE', `a batch takes ${bytes} bytes, the bound is ${MAX_BODY_BYTES}; split it`);
+  if (bytes > MAX_SECTION_BYTES) {
+    throw new ScriptoriumError(
+      'TOO_LARGE',
+      `a batch takes ${bytes} bytes, the bound is ${MAX_SECTION_BYTES}; split it`,
+    );
   }
   return bytes;
 }

@@ -1,20 +1,29 @@
 /** The commands of one call, copied when they are proposed, and kept until the call ends so that it can be sent again. */
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
-import { MAX_BODY_BYTES } from '../../wire/batch/batch.ts';
+import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
+import { BODY_PIECE_BYTES, type Body } from '../../wire/batch/bulk.ts';
 import { checkEncodedSize, countEncoded } from '../../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES, type EntryWriter } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../wire/batch/session-header.ts';
+import { encodePieces } from '../../wire/blob.ts';
 import { putU32 } from '../../wire/byte-writer.ts';
+import { PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { checkCommands } from './commands.ts';
 
 const pool = new BufferPool(8 * 1024 * 1024);
+const bodyPool = new BufferPool(24 * 1024 * 1024);
 const RELEASED = Buffer.alloc(0);
 
 export class EncodedCommands {
   #buffer: Buffer;
   #end = 0;
   count = 0;
+  /** Of its one command. Each piece has room for the proposal in front of it, so that it is sent from where it is. */
+  body: Body | undefined;
+  /** True while a link may read the pieces. They are then neither written to nor reused. */
+  isBodyLent = false;
+  #bodyMemory: Buffer[] | null = null;
 
   /** `expectedBytes`: the size to begin with. It grows as needed. */
   constructor(expectedBytes: number) {
@@ -30,7 +39,7 @@ export class EncodedCommands {
 
   /** Throws BAD_OPTION or TOO_LARGE. The copy is checked, because another thread could change shared memory. */
   static ofEncoded(records: Uint8Array): EncodedCommands {
-    checkEncodedSize(records, MAX_BODY_BYTES - SESSION_HEADER_BYTES);
+    checkEncodedSize(records, MAX_SECTION_BYTES - SESSION_HEADER_BYTES);
     const encoded = new EncodedCommands(records.length);
     encoded.#buffer.set(records);
     encoded.#end = records.length;
@@ -56,6 +65,17 @@ export class EncodedCommands {
     this.count++;
   }
 
+  /** `bytes` must have been checked. */
+  addBody(bytes: Uint8Array): void {
+    const [headroom, memory] = [PROPOSAL_HEAD_BYTES + this.bytes, [] as Buffer[]];
+    const allocate = (length: number): Uint8Array => {
+      memory.push(bodyPool.take(headroom + length));
+      return memory.at(-1)!.subarray(headroom, headroom + length);
+    };
+    this.body = { length: bytes.length, pieces: [...encodePieces([bytes], BODY_PIECE_BYTES, allocate)] };
+    this.#bodyMemory = memory;
+  }
+
   writeTo(writer: EntryWriter, session: SessionHeader | null): void {
     assert(this.#buffer !== RELEASED, 'the commands of a call that has ended are not sent');
     writer.appendSection(this.#buffer.subarray(0, this.#end), this.count, session);
@@ -65,6 +85,8 @@ export class EncodedCommands {
   release(): void {
     pool.give(this.#buffer);
     this.#buffer = RELEASED;
+    if (this.#bodyMemory !== null && !this.isBodyLent)
+      for (const buffer of this.#bodyMemory.splice(0)) bodyPool.give(buffer);
   }
 
   #grow(bytes: number): void {

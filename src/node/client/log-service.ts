@@ -25,6 +25,16 @@ export interface ProposeOptions extends CallOptions {
   readonly evenIfFull?: boolean;
 }
 
+/** Options of `propose`. */
+export interface BodyOptions extends ProposeOptions {
+  /**
+   * 1 byte to 17 MiB that pass the state machine by: it gets only their place on the scribes, as `context.body`. They are copied at
+   * once, and are as durable as the command. The cluster needs a service with the hook `bodies`. Worthwhile from about 16 KiB on.
+   * @defaultValue none
+   */
+  readonly body?: Uint8Array;
+}
+
 /** The log index of a committed command, and the result that the state machine returned for it. */
 export interface Applied {
   readonly index: number;
@@ -49,7 +59,7 @@ export interface LogService {
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
    */
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied>;
+  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied>;
   /**
    * Appends commands of at most 4 MiB in total, in order and with no others between them.
    * @example const { results } = await client.proposeBatch([Buffer.from('add 1'), Buffer.from('add 2')]);
@@ -74,10 +84,10 @@ export interface LogService {
    */
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
-   * Only a `Client` has this. Reads straight from the scribes what a service has made a ticket for (`PackStore.ticketFor`).
+   * Reads from the scribes what a service has made a ticket for (`PackStore.ticketFor`): straight, or if none can be reached, through a worker.
    * Resolves with the checked bytes of each range, as views of one buffer. After any error, ask the service for the bytes.
    * @example const ranges = await client.readRanges(await client.read(Buffer.from('ticket for photo 7')));
-   * @throws UNREACHABLE if this client reaches no scribe; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
+   * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
    * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
   readRanges?(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;

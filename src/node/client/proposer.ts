@@ -10,11 +10,12 @@ import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { ResultReader } from '../../wire/results.ts';
 import { Batcher } from './batcher.ts';
 import type { Call, Calls } from './calls.ts';
-import { checkCommand } from './commands.ts';
+import { checkBody, checkCommand } from './commands.ts';
 import { EncodedCommands } from './encoded-commands.ts';
 import {
   type Applied,
   type AppliedBatch,
+  type BodyOptions,
   type CallOptions,
   checkProposeOptions,
   type ProposeOptions,
@@ -58,22 +59,37 @@ export class Proposer {
     this.#batcher = new Batcher({
       maxBytes: () => maxCallBytes() - SESSION_HEADER_BYTES,
       create: (expectedBytes) => new SharedCall(expectedBytes),
-      send: (shared, options) => {
-        const answered = this.#start(shared.commands, options, (proposed) => shared.resolve(proposed));
-        answered.catch((error: unknown) => shared.reject(error));
-      },
+      send: (shared, options) => this.#startShared(shared, options),
     });
     this.#send = send;
   }
 
-  propose(command: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<Applied> {
+  propose(command: Uint8Array, options: BodyOptions = NO_OPTIONS): Promise<Applied> {
     try {
+      if (options?.body !== undefined && !this.#isSynthetic) return this.#proposeWithBody(command, options);
       if (options !== NO_OPTIONS) checkProposeOptions(options);
       checkCommand(command);
     } catch (refusal) {
       return Promise.reject(refusal); // not an async function, which would cost every command a second promise
     }
     return this.#batcher.batchFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
+  }
+
+  #proposeWithBody(command: Uint8Array, { body, ...options }: BodyOptions): Promise<Applied> {
+    checkProposeOptions(options);
+    checkCommand(command);
+    checkBody(body);
+    this.flush();
+    const alone = new SharedCall(ENTRY_HEADER_BYTES + command.length);
+    const applied = alone.add(command);
+    alone.commands.addBody(body);
+    this.#startShared(alone, options);
+    return applied;
+  }
+
+  #startShared(shared: SharedCall, options: ProposeOptions): void {
+    const answered = this.#start(shared.commands, options, (proposed) => shared.resolve(proposed));
+    answered.catch((error: unknown) => shared.reject(error));
   }
 
   async proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {

@@ -6,8 +6,8 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:wor
 
 /** Number of blocks that are sent before the thread asks for them. Blocks come in bursts, and neither side should wait. */
 export const BLOCKS_AHEAD = 16;
-/** A block owns its buffer if that has no more than this besides, such as the head of the frame in which it came. */
-const MAX_OTHER_BYTES = 64;
+/** A block owns its buffer if that has no more than this besides, such as the rest of the frame in which it came. */
+const MAX_OTHER_BYTES = 512;
 
 /** The thread's end of the feed. */
 export interface BlockSource {

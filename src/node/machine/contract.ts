@@ -2,6 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
+import type { PackRange } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -9,6 +10,11 @@ export interface EntryContext {
   readonly term: number;
   /** The leader's timestamp of this entry in milliseconds since 1970. It never decreases. Use it instead of a clock. */
   readonly timestampMillis: number;
+  /**
+   * Where the command's body lies, if it was proposed with one: in the open pack, on a quorum of scribes. A service reads it with
+   * `PackStore.read`, or lets a client do so with `PackStore.ticketFor`.
+   */
+  readonly body?: PackRange | undefined;
   /**
    * Returns a number in [0, 1), the next one with each call, and the same numbers on every worker. Use it instead of other
    * randomness, but never for secrets: who knows the log can compute them.
@@ -56,6 +62,11 @@ export interface StateMachine {
    * no result may depend on it. It is copied to the main thread by structured cloning: keep it small.
    */
   report?(): Readonly<Record<string, unknown>>;
+  /**
+   * For a state machine that keeps bodies: those of later commands lie in the pack with this id, until the next call. 0: no pack is
+   * open. An open pack must not be deleted even if nothing in it is needed yet, so keep the id in the state. It must not throw.
+   */
+  packOpened?(pack: number, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator has had skipped with `scriptorium skip`. It must not throw. */
   skipped?(context: EntryContext): void;
 }

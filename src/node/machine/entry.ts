@@ -12,10 +12,12 @@ export class Entry implements EntryContext {
   readonly index: number;
   readonly term: number;
   readonly timestampMillis: number;
+  readonly body: EntryContext['body'];
   #state: number | null = null;
   #stream = 0;
 
-  constructor(index: number, term: number, timestampMillis: number) {
+  constructor(index: number, term: number, timestampMillis: number, body?: EntryContext['body']) {
+    this.body = body;
     this.index = index;
     this.term = term;
     this.timestampMillis = timestampMillis;

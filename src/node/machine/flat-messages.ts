@@ -10,7 +10,7 @@ const APPLY = 0;
 const READ = 1;
 const FIRST_FIELD = 3;
 const FIRST_SECTION = 4;
-const NO_SECTION = -1;
+const NONE = -1;
 
 /** Copies the batches, since the log keeps them. The buffer is new, so that no command changes under a state machine. */
 export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
@@ -19,9 +19,9 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
   const bytes = Buffer.allocUnsafeSlow(size);
   const flat: FlatTask = [bytes.buffer, APPLY, run];
   let offset = 0;
-  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped } of batches) {
-    flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NO_SECTION, wantsResults ? 1 : 0);
-    flat.push(skipped?.length ?? 0);
+  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens } of batches) {
+    flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NONE, wantsResults ? 1 : 0);
+    flat.push(opens ?? NONE, skipped?.length ?? 0);
     if (skipped !== undefined) for (const index of skipped) flat.push(index);
     if (section === null) continue;
     bytes.set(section, offset);
@@ -58,11 +58,21 @@ function unflattenApply(flat: FlatTask): ApplyTask {
     const count = fields[at++]!;
     const size = fields[at++]!;
     const wantsResults = fields[at++] === 1;
+    const opens = fields[at++]!;
     const skips = fields[at++]!;
     const skipped = skips === 0 ? undefined : fields.slice(at, at + skips);
     at += skips;
-    const sectionBytes = size === NO_SECTION ? null : size;
-    batches.push({ firstIndex, term, timestampMillis, count, sectionBytes, wantsResults, skipped });
+    const sectionBytes = size === NONE ? null : size;
+    batches.push({
+      firstIndex,
+      term,
+      timestampMillis,
+      count,
+      sectionBytes,
+      wantsResults,
+      skipped,
+      opens: opens === NONE ? undefined : opens,
+    });
   }
   return { kind: 'apply', run: flat[2], batches, bytes: new Uint8Array(flat[0]) };
 }

@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
-import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
+import { bodyAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
@@ -70,6 +70,8 @@ export class Runner {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
+        if (batch.opens !== undefined)
+          this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
       } else {
         const before = this.#results.byteLength;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
@@ -194,6 +196,7 @@ export class Runner {
       const callStart = index;
       for (const callEnd = index + (header?.count ?? 1); index < callEnd; index++) {
         const start = commandStart(section, offset);
+        const body = bodyAt(section, offset);
         offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
         if (verdict !== 'apply') continue;
         if (skipped?.includes(index) === true) this.#skip(new Entry(index, term, timestampMillis));
@@ -201,7 +204,7 @@ export class Runner {
           this.#apply(
             run,
             new Uint8Array(buffer, byteOffset + start, offset - start),
-            new Entry(index, term, timestampMillis),
+            new Entry(index, term, timestampMillis, body),
           );
       }
       if (header === null) continue;

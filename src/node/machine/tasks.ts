@@ -1,6 +1,6 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
 import type { Batch, Configuration } from '../../core/types.ts';
-import { batchBody } from '../../wire/batch/batch.ts';
+import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { Program } from './code.ts';
@@ -16,12 +16,14 @@ export interface MachineBatch {
   readonly wantsResults: boolean;
   /** Indexes of entries that are not to be applied. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
+  /** Set if this batch opens a pack for bodies, or with 0, if it closes any that is open. */
+  readonly opens?: number | undefined;
   /** The members that this batch names, if it is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
 
 export const machineBatch = (
-  { kind, bytes, firstIndex, term, timestampMillis, count, configuration }: Batch,
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place }: Batch,
   wantsResults: boolean,
   skipped?: readonly number[],
 ): MachineBatch => ({
@@ -29,9 +31,10 @@ export const machineBatch = (
   term,
   timestampMillis,
   count,
-  section: kind === 'command' ? batchBody(bytes) : null,
+  section: kind === 'command' ? batchSection(bytes) : null,
   wantsResults,
   skipped,
+  opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
   configuration,
 });
 

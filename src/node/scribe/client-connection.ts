@@ -1,6 +1,6 @@
 /**
- * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores objects and
- * packs, and sends them. Refuses what only workers can do.
+ * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores
+ * blobs, and sends them. Refuses what only workers can do.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -8,23 +8,19 @@ import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts'
 import { answerRequests } from '../../net/rpc/serve.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
 import type { DiskProbe } from '../../storage/journal-tools.ts';
+import { isAboutBlobs } from '../../wire/blob-protocol.ts';
 import { type ClientReply, type ClientRequest, encodeReply, type Settings } from '../../wire/client-protocol.ts';
-import { isAboutObjects, isAboutPacks } from '../../wire/object-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
-import type { ObjectService } from './objects/service.ts';
-import type { RangeReads, RangeReceiver } from './packs/range-reads.ts';
-import type { PackService } from './packs/service.ts';
+import type { RangeReceiver } from './blobs/range-reads.ts';
+import type { BlobService } from './blobs/service.ts';
 
 /** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
 export interface ScribeBackend {
   /** Serves this link alone. */
-  readonly objects: Pick<ObjectService, 'call' | 'close'>;
-  readonly packs: Pick<PackService, 'call' | 'close'>;
-  /** Shared by all links. */
-  readonly ranges: Pick<RangeReads, 'keys' | 'serve'>;
+  readonly blobs: Pick<BlobService, 'call' | 'close'>;
   status(): object;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
@@ -33,7 +29,7 @@ export interface ScribeBackend {
 }
 
 export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {
-  const { objects, packs, ranges, status, measureDisk, probeDisk, override } = backend;
+  const { blobs, status, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
   const closing = new AbortController();
@@ -67,8 +63,8 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
     checkReady() {
       if (isCrowded()) throw overloaded();
     },
-    send(bytes) {
-      answer({ kind: 'packRanges', request, bytes, hasHeadroom: true });
+    send(piece) {
+      answer({ kind: 'blobPiece', request, piece, hasHeadroom: true });
       return link.outboxBytes === 0;
     },
   });
@@ -92,23 +88,18 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
           status: override(message.settings, message.leaseMillis),
         }));
         break;
-      case 'askTicketKey':
-        answer({ kind: 'ticketKey', request, key: ranges.keys.current() });
-        break;
-      case 'readRanges':
-        begin(request, () => ranges.serve(message.ranges, message.mac, receiverOf(request)));
-        break;
       default:
-        if (isAboutPacks(message)) answerLater(request, async () => ({ ...(await packs.call(message)), request }));
-        else if (isAboutObjects(message))
-          answerLater(request, async () => ({ ...(await objects.call(message)), request }));
+        if (isAboutBlobs(message))
+          begin(request, async () => {
+            const reply = await blobs.call(message, receiverOf(request));
+            if (reply !== null) answer({ ...reply, request });
+          });
         else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
     }
   };
 
   return answerRequests(link, protocol, handle, () => {
     closing.abort();
-    objects.close();
-    packs.close();
+    blobs.close();
   });
 }

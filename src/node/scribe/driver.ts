@@ -20,7 +20,7 @@ import type {
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
-import { type Batch, lastIndex } from '../../core/types.ts';
+import { type Batch, isStub, lastIndex } from '../../core/types.ts';
 import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
 import { SpaceQueue } from './space-queue.ts';
 
@@ -103,6 +103,8 @@ export class ScribeDriver {
   }
 
   step(event: ScribeEvent): void {
+    // Only a faulty peer sends a stub. Acknowledged, it would stand for bytes that this disk does not have.
+    if (event.kind === 'message' && 'batches' in event.message && event.message.batches.some(isStub)) return;
     if (this.#stopped || !this.#events.push(event)) return;
     if (this.#stopped) return;
     this.#timer.want(this.#core.wakeAt);

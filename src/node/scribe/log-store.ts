@@ -106,6 +106,8 @@ export class LogSizes {
 export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
   headroomBytes = 0;
+  /** The record that has last moved the start of the log. */
+  startTicket = 0;
   readonly #journal: Journal;
 
   constructor(journal: Journal) {
@@ -118,7 +120,10 @@ export class JournalStore implements LogStore {
     const ticket = this.#write(persist);
     if (persist.kind === 'append') this.sizes.appended(lastIndex(persist.batch), persist.batch.bytes.length);
     else if (persist.kind === 'truncateSuffix') this.sizes.truncatedFrom(persist.from);
-    else if (persist.kind === 'truncatePrefix') this.sizes.droppedThrough(persist.through.index);
+    else if (persist.kind === 'truncatePrefix') {
+      this.sizes.droppedThrough(persist.through.index);
+      this.startTicket = ticket;
+    }
     return ticket;
   }
 
@@ -159,9 +164,12 @@ export class JournalStore implements LogStore {
     return this.#journal.repair(batch.bytes);
   }
 
-  read({ from, to, maxBytes }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    this.#journal.read(CLUSTER_SUBLOG, from, maxBytes).then(
-      (bytes) => done(decodeBatches(bytes).filter((batch) => batch.firstIndex + batch.count - 1 <= to)),
+  read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
+    const firstBulk = (after: number): number => this.#journal.findBulk(CLUSTER_SUBLOG, after + 1, to)?.index ?? to + 1;
+    const asStubs = from <= stubsThrough;
+    const last = asStubs ? firstBulk(stubsThrough) - 1 : to;
+    this.#journal[asStubs ? 'readStubs' : 'read'](CLUSTER_SUBLOG, from, maxBytes).then(
+      (bytes) => done(decodeBatches(bytes).filter((batch) => batch.firstIndex + batch.count - 1 <= last)),
       () => done([]),
     );
   }

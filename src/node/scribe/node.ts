@@ -1,11 +1,12 @@
 /** A complete scribe: its journal, its protocol machine and its links, started and stopped together. */
 
 import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
 import { isNonVoter, membersOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
-import type { Configuration, Index } from '../../core/types.ts';
+import type { Configuration, EntryId, Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -16,14 +17,17 @@ import { SettingsLease } from '../../net/rpc/settings.ts';
 import type { OpenedSecurity, SharingSecurity } from '../../net/security.ts';
 import { hostStatus } from '../../net/status/process-status.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
+import { BlobFiles } from '../../storage/blobs/blob-files.ts';
+import { ObjectStore } from '../../storage/blobs/object-store.ts';
 import { deviceOf, freeBytes } from '../../storage/device.ts';
 import { Journal, type RecoveryReport } from '../../storage/journal.ts';
 import { CLUSTER_SUBLOG, type JournalOptions } from '../../storage/journal-types.ts';
-import { ObjectStore } from '../../storage/objects/object-store.ts';
-import { PackFiles } from '../../storage/packs/pack-files.ts';
 import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
-import type { ArchiveReport } from '../../wire/object-protocol.ts';
+import type { ArchiveReport } from '../../wire/blob-protocol.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { BlobService } from './blobs/service.ts';
+import { BlobStore } from './blobs/store.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskProber } from './disk-prober.ts';
 import { DiskTimer } from './disk-timer.ts';
@@ -31,22 +35,22 @@ import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
 import { ScribeMetrics } from './metrics.ts';
-import { ObjectRepair } from './objects/repair.ts';
-import { ObjectService } from './objects/service.ts';
-import { UploadValidation } from './objects/upload-validation.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
-import { PackAssembler } from './packs/assembler.ts';
-import { type KeeperOptions, PackKeeper } from './packs/keeper.ts';
-import { RangeReads } from './packs/range-reads.ts';
-import { PackRepair } from './packs/repair.ts';
-import { PackService } from './packs/service.ts';
 import { Holds } from './retention/holds.ts';
-import { LogStart } from './retention/log-start.ts';
+import { LogStart, reaches } from './retention/log-start.ts';
 import type { Unarchived } from './retention/plan.ts';
 import { WorkerSearch } from './worker-search.ts';
 
-/** What the log says of the packs that are left to the archive. */
-const coldByLog = (driver: ScribeDriver): Pick<KeeperOptions, 'coldThrough' | 'committedColdThrough'> => ({
+/** What the blob store asks about the log. */
+const factsOfLog = (driver: ScribeDriver, journal: Journal) => ({
+  logStart: () => journal.sublog(CLUSTER_SUBLOG).logStart.index,
+  tail: () => driver.core.tail.index,
+  reached: () => reachedBy(driver.core),
+  takes: (snapshot: Snapshot) => driver.core.takes(snapshot),
+  has: (entry: EntryId) => {
+    const log = journal.sublog(CLUSTER_SUBLOG);
+    return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
+  },
   coldThrough: () => driver.core.peers.configuration.coldThrough ?? 0,
   // An entry that is not committed may be replaced by one that turns the archive off.
   committedColdThrough: () => {
@@ -99,10 +103,7 @@ export class ScribeNode {
   readonly #links: Links;
   readonly #listener: Listener;
   readonly #driver: ScribeDriver;
-  readonly #objects: ObjectStore;
-  readonly #objectRepair: ObjectRepair;
-  readonly #packs: PackKeeper;
-  readonly #packRepair: PackRepair;
+  readonly #blobs: BlobStore;
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
@@ -116,10 +117,7 @@ export class ScribeNode {
     links: Links;
     listener: Listener;
     driver: ScribeDriver;
-    objects: ObjectStore;
-    objectRepair: ObjectRepair;
-    packs: PackKeeper;
-    packRepair: PackRepair;
+    blobs: BlobStore;
     logStart: LogStart;
     settings: SettingsLease;
     metrics: ScribeMetrics;
@@ -134,10 +132,7 @@ export class ScribeNode {
     this.#links = parts.links;
     this.#listener = parts.listener;
     this.#driver = parts.driver;
-    this.#objects = parts.objects;
-    this.#objectRepair = parts.objectRepair;
-    this.#packs = parts.packs;
-    this.#packRepair = parts.packRepair;
+    this.#blobs = parts.blobs;
     this.#logStart = parts.logStart;
     this.#settings = parts.settings;
     this.#device = deviceOf(parts.directory);
@@ -194,14 +189,8 @@ export class ScribeNode {
       fail = resolve;
     });
     let driver: ScribeDriver | null = null;
-    let objects: ObjectStore | null = null;
-    let objectRepair: ObjectRepair | null = null;
-    let packs: PackKeeper | null = null;
-    let packRepair: PackRepair | null = null;
-    const mendSoon = (): void => {
-      objectRepair?.rounds.soon();
-      packRepair?.rounds.soon();
-    };
+    let blobs: BlobStore | null = null;
+    const mendSoon = (): void => blobs?.missed();
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
     const holds = new Holds(systemClock);
@@ -217,17 +206,9 @@ export class ScribeNode {
       onDurable: (ticket, micros) => {
         if (driver?.isGranted !== true) metrics.syncs.record(micros);
         driver?.durable(ticket, micros);
-        objects?.durable(ticket);
-        logStart?.durable();
+        logStart?.durable(ticket);
       },
       onDamage: (range) => {
-        if (range.sublog !== CLUSTER_SUBLOG) {
-          log.error({ ...range }, 'a bundle or snapshot is damaged on this disk; it is asked of the other scribes');
-          metrics.history.note('fault', { detail: 'an object is damaged on its disk' });
-          objects?.damaged();
-          objectRepair?.rounds.soon();
-          return;
-        }
         log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
         metrics.history.note('fault', { detail: 'a batch is damaged on its disk' });
         driver?.damaged(range);
@@ -243,15 +224,12 @@ export class ScribeNode {
         metrics.history.note('fault', { detail: shortage === null ? 'there is room for the log again' : why });
         void metrics.measureSpace();
       },
-      onBlockedOnSpace: (shortage) => objects?.fail(shortage),
       onWaiting: (reason) => log.warn({ reason }, 'waiting for the disk before the log is read'),
       onFailure: (error) => {
         log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
         metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
-        objectRepair?.rounds.stop();
-        packRepair?.stop();
-        objects?.fail(error);
+        blobs?.halt();
         fail(error);
       },
     };
@@ -270,12 +248,13 @@ export class ScribeNode {
         clock: systemClock,
         log,
       });
-      const store = await ObjectStore.open(journal);
-      objects = store;
-      store.damaged(); // found while the labels were read
-      const packFiles = await PackFiles.open(options.directory, clusterId);
-      await packFiles.recover();
-      const ranges = new RangeReads(packFiles);
+      if (journal.sublogs().some((sublog) => sublog !== CLUSTER_SUBLOG))
+        throw new ScriptoriumError(
+          'UNSUPPORTED_FORMAT',
+          `${options.directory} has more logs than a cluster's, as an earlier build has written them; start that build on it`,
+        );
+      const store = await ObjectStore.open(await BlobFiles.open(options.directory, clusterId));
+      await store.recover();
       const links = new Links({
         transport,
         security: opened.security,
@@ -300,9 +279,9 @@ export class ScribeNode {
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
-            packs?.heardLog();
+            blobs?.heardLog();
             if (message.kind === 'read') holds.reads(from, message.prev.index);
-            if (message.kind === 'readReply' && message.outcome === 'gone') objectRepair?.rounds.soon();
+            if (message.kind === 'readReply' && message.outcome === 'gone') mendSoon();
             if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
@@ -310,9 +289,7 @@ export class ScribeNode {
             openClientConnection(
               link,
               {
-                objects: new ObjectService(uploads, () => objectRepair?.rounds.soon(), holds),
-                packs: new PackService(keeper, assembler, () => packRepair?.rounds.soon(), archive.hear),
-                ranges,
+                blobs: new BlobService(blobs!),
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
                 probeDisk: () => prober.probe(),
@@ -330,8 +307,7 @@ export class ScribeNode {
       // The log is of no use without the code and the packs that it names. So a new scribe has them before it tells the leader
       // that it has the log: once it is a voter, the scribes that it replaces may go.
       const isJoining = (): boolean => driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
-      const awaitsCopies = (): boolean =>
-        (objectRepair?.hasBundles === false || packRepair?.hasCaughtUp === false) && isJoining();
+      const awaitsCopies = (): boolean => blobs?.repair.hasCaughtUp === false && isJoining();
       driver = new ScribeDriver({
         store: logStore,
         start: await recoverLog(journal, store.atStart(journal.sublog(CLUSTER_SUBLOG).logStart.index)),
@@ -349,7 +325,7 @@ export class ScribeNode {
           synced: (micros) => metrics.syncs.record(micros),
           moved: () => {
             logStart?.durable();
-            packs?.heardLog();
+            blobs?.heardLog();
           },
         },
         want: (addresses) => {
@@ -359,8 +335,8 @@ export class ScribeNode {
         failed: (error) => fail(error),
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
-      const packBytes = (): number => packs?.wantedBytes ?? 0;
-      logStart = new LogStart({
+      const running = driver;
+      const start: LogStart = new LogStart({
         journal,
         log: logStore,
         store,
@@ -369,47 +345,39 @@ export class ScribeNode {
         holds,
         archive,
         clock: systemClock,
-        packBytes,
-      });
-      logStart.moveUp();
-      const running = driver;
-      const uploads: UploadValidation = new UploadValidation({
-        store,
-        driver,
-        logStart,
-        history: metrics.history,
+        blobs: () => blobs!,
       });
       const others = () =>
         membersOf(running.core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
-      const mending = {
-        access: { clusterId, security: opened.security },
+      const measured = async (): Promise<number> => (await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY;
+      let newestId = store.proven.at(-1)?.id;
+      blobs = new BlobStore({
+        journal,
+        labels: store,
         log,
+        holds,
+        archive,
+        isJoining,
+        access: { clusterId, security: opened.security },
         peers: () => (running.core.mayStore ? others().map(({ address }) => address) : null),
         enough: () => Math.max(1, others().length - storageOf(running.core.peers.configuration).quorum + 1),
-      };
-      objectRepair = new ObjectRepair({
-        ...mending,
-        uploads,
-        logStart: () => journal.sublog(CLUSTER_SUBLOG).logStart.index,
-        tail: () => running.core.tail.index,
+        ...factsOfLog(running, journal),
+        hasSpaceFor: (bytes) => start.hasSpaceFor(bytes),
+        headroomBytes: async () => start.headroomForPacks(await measured()),
+        freeBytes: async () => (await measured()) + store.files.folder.reservedBytes,
+        damaged: () => metrics.history.note('fault', { detail: 'a blob is damaged on its disk' }),
+        changed: (isFull) => {
+          const newest = store.proven.at(-1);
+          if (newest !== undefined && newest.id !== newestId)
+            metrics.history.note('snapshot', { detail: `up to entry ${newest.snapshot.id.index}` });
+          newestId = newest?.id;
+          if (isFull && !running.stopped) journal.giveUpFreeSegments();
+          start.moveUp();
+        },
       });
-      const start = logStart;
-      const keeper: PackKeeper = new PackKeeper({
-        files: packFiles,
-        archive,
-        log,
-        mayStore: () => running.core.mayStore,
-        reached: () => reachedBy(running.core),
-        ...coldByLog(running),
-        headroomBytes: async () =>
-          start.headroomForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
-      });
-      const assembler: PackAssembler = new PackAssembler(keeper, {
-        reached: () => reachedBy(running.core),
-        read: (...wanted) => journal.read(CLUSTER_SUBLOG, ...wanted),
-      });
-      packs = keeper;
-      packRepair = new PackRepair({ ...mending, keeper, isJoining });
+      logStart = start;
+      start.moveUp();
+      blobs.heardLog();
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });
       const call = (workers: readonly string[]): void => {
@@ -424,10 +392,7 @@ export class ScribeNode {
         links,
         listener,
         driver,
-        objects,
-        objectRepair,
-        packs,
-        packRepair,
+        blobs,
         logStart,
         settings,
         metrics,
@@ -440,7 +405,7 @@ export class ScribeNode {
       });
       void metrics.start(running, () => {
         start.moveUp();
-        keeper.measured(start.headroomForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
+        blobs?.packs.measured(start.headroomForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
       });
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
@@ -448,11 +413,10 @@ export class ScribeNode {
       log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
       return node;
     } catch (error) {
-      objectRepair?.rounds.stop();
-      packRepair?.stop();
+      blobs?.halt();
       driver?.stop();
       await begun?.close();
-      await packs?.stop();
+      await blobs?.stop();
       await journal.close();
       throw error;
     }
@@ -471,7 +435,7 @@ export class ScribeNode {
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
-    const { newest } = this.#objects;
+    const { newest } = this.#blobs.labels;
     const { logStart, bytes: logBytes } = this.#journal.sublog(CLUSTER_SUBLOG);
     const { fileSystem, directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
       this.#journal.stats();
@@ -504,8 +468,7 @@ export class ScribeNode {
       damaged,
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
-      objects: this.#objectRepair.status(),
-      packs: this.#packRepair.status(),
+      ...this.#blobs.status(),
       links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),
@@ -521,14 +484,13 @@ export class ScribeNode {
    */
   async stop(): Promise<void> {
     this.#search.stop();
-    this.#objectRepair.rounds.stop();
-    this.#packRepair.stop();
+    this.#blobs.halt();
     this.metrics.stop();
     this.#driver.stop();
     await this.#links.close();
     await this.#listener.close();
     this.#settings.stop();
-    await this.#packs.stop();
+    await this.#blobs.stop();
     await this.#journal.close();
     this.#opened.release();
   }

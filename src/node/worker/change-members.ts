@@ -12,7 +12,7 @@ import { storageOf } from '../../net/rpc/objects.ts';
 import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/packs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
-import { protocolOfServer, whoIsBehind } from '../../net/status/protocols.ts';
+import { whoIsBehind } from '../../net/status/protocols.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
@@ -97,7 +97,7 @@ async function checkNewEnough(
 ): Promise<void> {
   const needed = protocolOfConfiguration(core.configuration.configuration);
   const status = needed > PROTOCOL_MIN && core.role === 'leader' ? await scribeStatus(address, access) : null;
-  if (status === null || protocolOfServer(status) >= needed) return;
-  const why = `scribe ${scribeId} speaks protocol ${protocolOfServer(status)}, and this cluster uses ${needed}`;
+  if (status === null || status.host.protocol >= needed) return;
+  const why = `scribe ${scribeId} speaks protocol ${status.host.protocol}, and this cluster uses ${needed}`;
   throw new ScriptoriumError('CHANGE_REFUSED', `${why}: upgrade it, then ask again`);
 }

@@ -10,12 +10,14 @@ import type { Index, MachineCode } from '../../core/types.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
+import type { Body } from '../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../wire/batch/entries.ts';
 import {
   type ClientReply,
   type ClientRequest,
   encodeReply,
   encodeRequest,
+  encodeWithBody,
   MAX_RESULTS_BYTES,
   type Settings,
   type SwapStep,
@@ -24,6 +26,7 @@ import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
+import { BodyReceiver } from './proposals/body-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
 /** Most unanswered queries of a link, and most other requests. Queries may wait for long, and must not keep those out. */
@@ -34,7 +37,12 @@ const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 const SMALL_RESULTS_BYTES = 64 * 1024;
 
 /** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
-const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set(['propose', 'proposeSynthetic', 'changeMembers']);
+const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
+  'propose',
+  'proposeBody',
+  'proposeSynthetic',
+  'changeMembers',
+]);
 
 export interface ClientBackend {
   leaderAddress(): string | null;
@@ -43,6 +51,8 @@ export interface ClientBackend {
   propose(proposal: Proposal): void;
   /** `closed` is aborted when the link has closed. */
   read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
+  /** See `TicketReader.read`. */
+  readTicket(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
@@ -63,6 +73,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   /** How many of the unanswered requests are queries. */
   let queries = 0;
   const closing = new AbortController();
+  const bodies = new BodyReceiver();
   let unwatch = (): void => {};
   /** The leader that this client cannot reach. */
   let unreached: string | null = null;
@@ -96,10 +107,14 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
 
   /** The leader sees this worker's certificate. `answerRequests` has checked the client's, by the leader's own table. */
-  const relay = (leader: Connection, message: ClientRequest): void => {
+  const relay = (leader: Connection, message: ClientRequest, body: Body | undefined): void => {
     const { request } = message;
     leader
-      .request((number) => encodeRequest({ ...message, request: number }))
+      .request((number) =>
+        message.kind === 'proposeBody'
+          ? encodeWithBody({ ...message, request: number }, body!)
+          : encodeRequest({ ...message, request: number }),
+      )
       .then((reply) => (reply.kind === 'proposed' ? { ...reply, results: fitted(reply.results, reply.count) } : reply))
       .then(
         (reply) => answer({ ...reply, request }),
@@ -128,12 +143,19 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       unreached = message.leader;
       return;
     }
+    if (message.kind === 'bodyPiece') {
+      bodies.add(message.piece);
+      return;
+    }
+    const body = message.kind === 'proposeBody' ? bodies.finish(message.bodyBytes, message.piece) : undefined;
     const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
     outstanding++;
     if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {
       refuse(request, new ScriptoriumError('OVERLOADED', `${MAX_OUTSTANDING} requests are unanswered on this link`));
+    } else if (body instanceof ScriptoriumError) {
+      refuse(request, body);
     } else if (leader !== null) {
-      relay(leader, message);
+      relay(leader, message, body);
     } else if (message.kind === 'status') {
       answer({ kind: 'statusReply', request, status: backend.status() });
     } else if (message.kind === 'watchWorkers') {
@@ -144,6 +166,14 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       });
     } else if (message.kind === 'query') {
       read(request, new Uint8Array(message.query), message.deadlineMillis);
+    } else if (message.kind === 'passTicket') {
+      backend
+        .readTicket(new Uint8Array(message.ticket), () => !closing.signal.aborted && !isCrowded())
+        .then(
+          // The head of this reply takes the place of the scribe's.
+          (piece) => answer({ kind: 'blobPiece', request, piece, hasHeadroom: true }),
+          (error: unknown) => refuse(request, error),
+        );
     } else if (message.kind === 'skip') {
       backend.skip(message.index).then(
         () => answer({ kind: 'skipped', request }),
@@ -172,10 +202,11 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       }
     } else if (message.kind === 'measureDisk' || message.kind === 'probeDisk') {
       refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
-    } else if (message.kind !== 'propose' && message.kind !== 'proposeSynthetic') {
+    } else if (!('section' in message)) {
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
     } else {
-      const { count, section, deadlineMillis, evenIfFull } = message;
+      const { section, deadlineMillis, evenIfFull } = message;
+      const count = message.kind === 'proposeBody' ? 1 : message.count;
       const settle = (settlement: Settlement): void => {
         if (settlement.kind === 'failed') refuse(request, settlement.error);
         else {
@@ -188,6 +219,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       backend.propose({
         count,
         bytes: section.length,
+        body,
         evenIfFull,
         isSynthetic: message.kind === 'proposeSynthetic',
         timeoutMillis: deadlineMillis / 2,
@@ -199,6 +231,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
 
   return answerRequests(link, protocol, handle, () => {
     unwatch();
+    bodies.release();
     closing.abort();
   });
 }

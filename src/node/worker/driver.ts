@@ -12,7 +12,7 @@ import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Alarm, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
 import { commitQuorumOf } from '../../core/quorum.ts';
-import type { Batch, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
+import type { Batch, EntryId, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
 import { WorkerCore } from '../../core/worker/core.ts';
 import type { Links } from '../../net/links/links.ts';
 import { encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
@@ -23,7 +23,7 @@ import { WaitingReads } from './apply/waiting-reads.ts';
 import { type ClusterView, clusterViewOf, stillUnknown, whyNobodyServes } from './health/cluster-view.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { BatchMemory } from './proposals/batch-memory.ts';
-import { type Proposal, type ProposalLimits, Proposals } from './proposals/proposals.ts';
+import { type Proposal, type ProposalLimits, Proposals, type Settlement } from './proposals/proposals.ts';
 import { WriteThrottle } from './proposals/write-throttle.ts';
 
 /** What a worker's driver is given: by the worker in production, and by the simulator in tests. */
@@ -76,6 +76,7 @@ export class WorkerDriver {
   readonly applier: Applier;
   readonly #proposals: Proposals;
   readonly #timer: WakeTimer;
+  readonly #packTimer: WakeTimer;
   readonly #observers: DriverObserver[] = [];
   readonly throttle: WriteThrottle;
   readonly #events = new EventQueue<WorkerEvent>((event) => {
@@ -128,6 +129,7 @@ export class WorkerDriver {
     this.throttle = new WriteThrottle(this.#clock, () => this.#flush());
     this.#timer = new WakeTimer(this.#clock, () => this.step({ kind: 'tick' }));
     this.#timer.want(this.#core.wakeAt);
+    this.#packTimer = new WakeTimer(this.#clock, () => this.#closePackIfDue());
   }
 
   get core(): Omit<WorkerCore, 'step'> {
@@ -165,6 +167,10 @@ export class WorkerDriver {
   /** Batches that this leader has sent, and that are not committed yet. */
   get batchesInFlight(): number {
     return this.#proposals.uncommitted;
+  }
+
+  get proposals(): Pick<Proposals, 'pendingBytes' | 'packLimits'> {
+    return this.#proposals;
   }
 
   observe(observer: DriverObserver): void {
@@ -211,6 +217,24 @@ export class WorkerDriver {
     return true;
   }
 
+  /** Appends the plan of a pack at once. Resolves with its entry when that is committed. */
+  appendPlan(pack: number, plan: Uint8Array): Promise<EntryId> {
+    return new Promise((resolve, reject) => {
+      if (!this.isServing || !this.#core.canPropose) throw this.notLeader();
+      const at = this.nextPlace();
+      const settle = (settlement: Settlement): void =>
+        settlement.kind === 'failed' ? reject(settlement.error) : resolve({ index: at.firstIndex, term: at.term });
+      this.step({ kind: 'propose', batch: this.#proposals.sealPlan(pack, plan, settle, at, this.#clock.now()) });
+    });
+  }
+
+  #closePackIfDue(): void {
+    const now = this.#clock.now();
+    if (now >= this.#proposals.packClosesAt && this.#mayAppend)
+      this.step({ kind: 'propose', batch: this.#proposals.sealPack(this.nextPlace(), now) });
+    else this.#packTimer.want(Math.max(this.#proposals.packClosesAt, now + this.#options.timing.heartbeatMillis));
+  }
+
   #mayWait({ timeoutMillis }: Proposal): boolean {
     return this.#core.awaitsLeader && timeoutMillis >= this.#options.timing.electionTimeoutMinMillis;
   }
@@ -252,6 +276,7 @@ export class WorkerDriver {
     this.#stopped = true;
     this.#events.clear();
     this.#timer.stop();
+    this.#packTimer.stop();
     this.throttle.stop();
     this.#cancelWait?.();
     const gone = () => new ScriptoriumError(code, message);
@@ -335,6 +360,7 @@ export class WorkerDriver {
     const { workerId } = this.#options.identity;
     this.#options.metrics.changed({ workerId, role, term, tookOver, leader });
     if (role === 'leader') this.#proposals.dropWithdrawn(() => this.notLeader());
+    else this.#proposals.resign(() => this.notLeader());
     if (this.#core.missingEntry !== null) this.#proposals.halt(() => this.notLeader(), stillUnknown);
     else if (role !== 'leader' && !this.#core.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
     // This worker no longer leads, so its queued proposals wait for the next leader.
@@ -366,6 +392,7 @@ export class WorkerDriver {
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
     this.#options.metrics.sent(batch, queuedSince, now, this.#clock.now());
     this.throttle.appended(batch.bytes.length);
+    this.#packTimer.want(this.#proposals.packClosesAt);
     this.step({ kind: 'propose', batch });
   }
 

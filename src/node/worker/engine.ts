@@ -44,7 +44,7 @@ export interface EngineServer {
   readonly version: string;
   /** Why the server could not take a client now; null if it could. The worker is not ready meanwhile. */
   readonly whyNotReady: string | null;
-  /** Loads what `StateCopy.blocks` has given. If it is called, then before all else. */
+  /** Loads the bytes that `StateCopy.blocks` has given, which may be cut in other places. If it is called, then before all else. */
   restore(blocks: AsyncIterable<Uint8Array>): Promise<void>;
   /** Called once, after `restore` and before `apply`. */
   begin(log: EngineLog): void;

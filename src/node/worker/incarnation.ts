@@ -10,8 +10,10 @@ import { workerTiming } from '../../core/timing.ts';
 import type { Index, WorkerIdentity } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
+import { TicketReader } from '../../net/rpc/tickets.ts';
 import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
+import { TICKET } from '../../wire/ticket.ts';
 import { AdminCommands } from './apply/admin-commands.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { changeMembers } from './change-members.ts';
@@ -36,6 +38,7 @@ export class WorkerIncarnation {
   readonly #links: Links;
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #relay: LeaderRelay;
+  readonly #tickets: TicketReader;
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
@@ -53,6 +56,7 @@ export class WorkerIncarnation {
     this.#options = options;
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
+    this.#tickets = new TicketReader(options.access);
     this.host = host;
     const incarnation = randomHex(16);
     const address = options.advertise ?? addressOf(options.host, options.port);
@@ -152,11 +156,21 @@ export class WorkerIncarnation {
     await this.#driver?.transferLeadership();
   }
 
+  /** See `TicketReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
+  async readTicket(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
+    const { ranges, scribes } = TICKET.decode(ticket);
+    const known = scribes.filter(({ address }) => this.#members?.voterAddresses.includes(address));
+    if (known.length === 0)
+      throw new ScriptoriumError('FORBIDDEN', 'the ticket is for other scribes; ask for a new one');
+    return await this.#tickets.read({ ranges, scribes: known }, isWanted);
+  }
+
   async stop(): Promise<void> {
     this.#ended = true;
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
     this.#search.stop();
     this.#relay.close();
+    this.#tickets.close();
     const jobsEnded = this.#jobs?.stop();
     this.#driver?.stop();
     await this.#links.close();
@@ -289,6 +303,7 @@ export class WorkerIncarnation {
       relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
+      readTicket: (ticket, isWanted) => this.readTicket(ticket, isWanted),
       changeMembers: (change) =>
         this.#driver === null || this.#members === null
           ? Promise.reject(this.#notBegun())

@@ -20,10 +20,19 @@ import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { ObjectId } from '../../wire/objects.ts';
+import { rangesIn } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
+import { TICKET } from '../../wire/ticket.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';
-import { checkQuery } from '../client/commands.ts';
-import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
+import { checkBytes, checkQuery } from '../client/commands.ts';
+import type {
+  Applied,
+  AppliedBatch,
+  BodyOptions,
+  CallOptions,
+  LogService,
+  ProposeOptions,
+} from '../client/log-service.ts';
 import { Proposer } from '../client/proposer.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
@@ -208,7 +217,7 @@ export abstract class BareWorker implements LogService {
     return this.#current?.jobs?.services.metrics() ?? [];
   }
 
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
     return this.#proposer.propose(command, options);
   }
 
@@ -234,6 +243,22 @@ export abstract class BareWorker implements LogService {
     this.#checkRunning();
     checkQuery(query);
     return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query, options.signal));
+  }
+
+  async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
+    this.#checkRunning();
+    checkBytes('a ticket', ticket);
+    const { ranges } = TICKET.decode(ticket);
+    return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
+      if (this.#current === null)
+        throw new ScriptoriumError('UNREACHABLE', 'the state machine is being rebuilt; retry');
+      this.#current
+        .readTicket(ticket, () => !call.settled)
+        .then(
+          (piece) => call.resolve(rangesIn(piece, ranges)),
+          (error: unknown) => call.reject(error),
+        );
+    });
   }
 
   /**

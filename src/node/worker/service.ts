@@ -12,6 +12,7 @@ import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LogService } from '../client/log-service.ts';
+import type { PackLimits } from './proposals/open-pack.ts';
 
 /**
  * Makes a service, without waiting for anything. A worker calls it once it has reached the scribes, and again whenever it has
@@ -46,13 +47,19 @@ export interface Service {
   changed?(): void;
   /**
    * Sees each batch of the log that this worker learns to be committed while the service runs. Writes wait for it, so it must
-   * be quick. It must not ask the worker to do anything, and must copy the bytes that it keeps.
+   * be quick. It must not ask the worker to do anything, and must copy the bytes that it keeps. A batch of the kind `body` or `plan`
+   * may be a stub, which lacks its content.
    */
   committed?(batch: Batch): void;
   /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
   wake?(): Promise<void>;
   /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
   livePacks?(index: Index): Promise<PackCatalog>;
+  /**
+   * For the service that has `livePacks`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
+   * the scribes until the service calls `PackStore.retain` with a catalog by which their pack is dead.
+   */
+  readonly bodies?: BodyPolicy;
   /** For the one service that keeps the archive: what other services get from `worker.coldTier`. */
   coldTier?(): ColdTier | null;
   /** What `status` and `check` show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
@@ -63,6 +70,18 @@ export interface Service {
   flush?(): Promise<void>;
   /** The last call, after `worker.signal` was aborted. The worker waits for at most 5 s. */
   stop?(): Promise<void> | void;
+}
+
+/**
+ * How a leader treats the bodies of commands.
+ * @example const bodies: BodyPolicy = { packBytes: 2 ** 25, packMillis: 10_000 };
+ */
+export interface BodyPolicy extends PackLimits {
+  /**
+   * Sees a command and the consecutive parts of its body before they enter the log, which is the last look that any code has at a
+   * body. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
+   */
+  check?(command: Uint8Array, body: readonly Uint8Array[]): void;
 }
 
 /** Who has sent a query. */
@@ -175,7 +194,7 @@ export interface StoredHistory {
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
   packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
-  /** The bytes of a pack. */
+  /** The bytes of a pack that is not open. */
   pack(id: number): Promise<readonly Uint8Array[]>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
   archivedIndex(): Promise<Index>;

@@ -6,15 +6,20 @@ import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore, type PackStore } from '../../net/rpc/packs.ts';
+import { Peers } from '../../net/rpc/peers.ts';
 import { listSnapshots } from '../../net/rpc/snapshots.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
-import type { PackCatalog } from '../../wire/pack.ts';
+import { BODY_PIECE_BYTES, type Body } from '../../wire/batch/bulk.ts';
+import { EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
+import { deadBy, type PackCatalog } from '../../wire/pack.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
+import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
 import { Admission } from './proposals/admission.ts';
+import { BodySpace } from './proposals/body-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { RunningWorker } from './running-worker.ts';
 import type { Caller, ColdTier, WorkerContext } from './service.ts';
@@ -28,6 +33,7 @@ const FINITE = rule('a finite number', Number.isFinite);
 
 export class Services {
   readonly #admission: Admission;
+  readonly #bodySpace: BodySpace;
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
   readonly #scheduler: SnapshotScheduler;
@@ -51,8 +57,25 @@ export class Services {
       clock: systemClock,
       outcomes: options.metrics.proposals,
       // A worker that does not lead holds nothing back, so that clients hear at once where the leader is.
-      admit: (bytes) => (driver.core.role === 'leader' ? this.#whyNotAdmitted(bytes) : null),
+      admit: (bytes, bodyBytes) =>
+        driver.core.role !== 'leader' || worker.signal.aborted
+          ? null
+          : (this.#whyNotAdmitted(bytes) ?? (bodyBytes > 0 ? this.#bodySpace.admit(bodyBytes) : null)),
+      isFullFor: (bodyBytes) => this.#bodySpace.isFullFor(bodyBytes),
       propose: (proposal) => driver.propose(proposal),
+    });
+    const scribes = new Peers(options.access, worker.signal);
+    this.#bodySpace = new BodySpace({
+      voters: () => {
+        scribes.keepOnly(worker.members.voterAddresses);
+        return {
+          ...storageOf(driver.core.configuration.configuration),
+          scribes: scribes.at(worker.members.voterAddresses),
+        };
+      },
+      pendingBytes: () => driver.proposals.pendingBytes,
+      short: () => scheduler.askSoon(),
+      changed: () => this.#admission.resumeSoon(),
     });
   }
 
@@ -73,6 +96,8 @@ export class Services {
     for (const service of this.#running)
       if (before.includes(service)) service.changed();
       else service.start();
+    if (driver.core.role === 'leader' && this.#running.some((service) => service.mayHave('bodies')))
+      this.#bodySpace.prepare();
     this.#admission.resume();
   }
 
@@ -86,10 +111,13 @@ export class Services {
   /** Refuses a proposal, has it wait for a service, or passes it to the driver. Synthetic load never reaches the state. */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
-    const { isSynthetic = false, evenIfFull } = proposal;
-    const refusal = (isSynthetic ? null : host.commandRefusal) ?? (evenIfFull ? null : this.#whyFull(isSynthetic));
+    const { isSynthetic = false, evenIfFull, body } = proposal;
+    const refusal =
+      (isSynthetic ? null : host.commandRefusal) ??
+      (evenIfFull ? null : this.#whyFull(isSynthetic)) ??
+      (body === undefined ? null : this.#whyNoBody(proposal, body));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
-    else if (evenIfFull || isSynthetic) driver.propose(proposal);
+    else if ((evenIfFull && body === undefined) || isSynthetic) driver.propose(proposal);
     // A command that waited for the end of an election would enter the log unasked if this worker wins.
     else if (driver.core.awaitsLeader && this.#whyNotAdmitted(proposal.bytes) !== null)
       options.metrics.proposals.fail(proposal, driver.notLeader());
@@ -126,8 +154,36 @@ export class Services {
 
   async stop(): Promise<void> {
     const stopping = this.#running.map((service) => service.stop());
+    this.#bodySpace.stop();
     this.#admission.resume(); // the driver, which stops next, answers what was held
     await Promise.all(stopping);
+  }
+
+  #whyNoBody(proposal: Proposal, { length, pieces }: Body): ScriptoriumError | null {
+    const { driver } = this.#worker;
+    if (driver.core.role !== 'leader') return driver.notLeader();
+    const owner = this.#packOwners.find((service) => service.mayHave('bodies'));
+    if (owner?.hooks === null) return owner.unavailable;
+    const policy = owner?.hooks.bodies;
+    // A new leader may not have come to the entry yet that deploys such a state machine.
+    if (policy === undefined && driver.appliedTerm < driver.core.term)
+      return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
+    try {
+      if (policy === undefined) throw new Error('no service of this cluster has the hooks `bodies` and `livePacks`');
+      checkArgument('bodies.packBytes', policy.packBytes, integer(1));
+      checkArgument('bodies.packMillis', policy.packMillis, integer(1, 3_600_000));
+      driver.proposals.packLimits = policy;
+      const writer = new EntryWriter(proposal.bytes);
+      proposal.write(writer);
+      const [command] = iterateEntries(writer.take().section);
+      policy.check?.(
+        command!,
+        pieces.map((piece, at) => piece.subarray(0, Math.min(BODY_PIECE_BYTES, length - at * BODY_PIECE_BYTES))),
+      );
+      return null;
+    } catch (error) {
+      return new ScriptoriumError('BAD_OPTION', `the body is refused: ${textOf(error)}`);
+    }
   }
 
   #whyFull(isSynthetic: boolean): ScriptoriumError | null {
@@ -200,10 +256,17 @@ export class Services {
 
   #openPacks(name: string): PackStore {
     const { options, driver, members } = this.#worker;
-    const store = openPackStore(options.access, () => ({
-      ...storageOf(driver.core.configuration.configuration),
-      scribes: members.voterAddresses,
-    }));
+    const store = openPackStore(
+      options.access,
+      () => ({
+        ...storageOf(driver.core.configuration.configuration),
+        scribes: members.voterAddresses,
+      }),
+      async (id, plan) => {
+        await Promise.resolve(); // a service may be called in the middle of the driver's step
+        return await driver.appendPlan(id, plan);
+      },
+    );
     return {
       write: async (id, bytes) => {
         this.#checkOwnsPacks(name);
@@ -215,6 +278,7 @@ export class Services {
       },
       retain: async (catalog) => {
         this.#checkOwnsPacks(name);
+        checkCatalog(catalog, driver.tally.packsOpenAfter(catalog.index));
         await store.retain(catalog);
       },
       read: (id, offset, length) => store.read(id, offset, length),
@@ -306,4 +370,19 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
     'SNAPSHOT_REFUSED',
     `no synthetic load was appended, as it would stay in the log: ${why}`,
   );
+}
+
+/** What a catalog deletes is gone for good, so one that cannot be right is refused. */
+function checkCatalog(catalog: PackCatalog, open: readonly number[]): void {
+  const refusal = (why: string) => new ScriptoriumError('BAD_OPTION', `the catalog deletes nothing: ${why}`);
+  if (
+    ![catalog.index, catalog.through, catalog.live, catalog.open]
+      .flat()
+      .every((id) => Number.isSafeInteger(id) && id >= 0)
+  )
+    throw refusal('index and through must be whole numbers, and live and open lists of the ids of packs');
+  if (catalog.live.some((id) => id > catalog.through))
+    throw refusal('a live pack is above through; raise that in packOpened');
+  const killed = open.find(deadBy(catalog));
+  if (killed !== undefined) throw refusal(`pack ${killed} takes bodies after entry ${catalog.index}; list it in open`);
 }

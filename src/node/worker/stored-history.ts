@@ -2,9 +2,10 @@
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../core/types.ts';
+import { readBlob } from '../../net/rpc/blobs.ts';
 import { readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { listPacks, readPack } from '../../net/rpc/packs.ts';
+import { keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { PackCatalog } from '../../wire/pack.ts';
@@ -36,7 +37,7 @@ export class HistoryOnScribes implements StoredHistory {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
       const done = (): boolean => this.#busy.delete(holder);
-      ask(holder, { kind: 'archived', report: { url, index } }, 'packsNoted').then(done, done);
+      ask(holder, { kind: 'archived', report: { url, index } }, 'noted').then(done, done);
     }
   }
 
@@ -44,7 +45,10 @@ export class HistoryOnScribes implements StoredHistory {
     const { options, members } = this.#worker;
     const batches: Batch[] = [];
     let bytes = 0;
-    for await (const batch of readClusterLog(options.access, members.memberAddresses, after, { until, signal })) {
+    for await (const batch of readClusterLog({ ...options.access, withBulk: true }, members.memberAddresses, after, {
+      until,
+      signal,
+    })) {
       batches.push(batch);
       bytes += batch.bytes.length;
       if (bytes >= maxBytes || lastIndex(batch) >= until) break;
@@ -73,24 +77,37 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   async packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]> {
-    const holders = this.#voters;
-    // So many scribes include one of each quorum.
-    const enough = holders.length - storageOf(this.#worker.driver.core.configuration.configuration).quorum + 1;
-    const { answers, failed } = await listPacks(holders, enough);
-    if (answers.length < enough) {
-      const { message } = failure(`it takes ${enough} scribes to find all packs`, failed, 'not-executed');
-      throw new ScriptoriumError('UNREACHABLE', message);
-    }
+    const { answers, enough } = await this.#listPacks();
     if (answers.filter(({ catalog }) => isHarmless(catalog)).length < enough)
       throw new ScriptoriumError('RANGE_GONE', 'the scribes have deleted packs that are not archived');
     return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
   }
 
   async pack(id: number): Promise<readonly Uint8Array[]> {
+    const { answers } = await this.#listPacks();
+    const size = Math.max(0, ...answers.map(({ packs }) => packs.find((pack) => pack.id === id)?.size ?? 0));
+    if (size === 0)
+      throw new ScriptoriumError(
+        answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE',
+        `no scribe that answers has pack ${id}`,
+      );
     const parts: Uint8Array[] = [];
-    for await (const { data } of readPack(this.#voters, { clusterId: this.#worker.options.clusterId, id }))
-      parts.push(data);
+    for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
     return parts;
+  }
+
+  /** `enough` scribes include one of each quorum. So one of them has the end of each pack, once a quorum has seen all bodies. */
+  async #listPacks(): Promise<{ readonly answers: readonly PackList[]; readonly enough: number }> {
+    const { core, tally } = this.#worker.driver;
+    const [holders, { quorum }, { lastBody }] = [this.#voters, storageOf(core.configuration.configuration), tally];
+    if (lastBody !== null) await keepBodies(holders, quorum, lastBody);
+    const enough = holders.length - quorum + 1;
+    const { answers, failed } = await listPacks(holders, enough);
+    if (answers.length >= enough) return { answers, enough };
+    throw new ScriptoriumError(
+      'UNREACHABLE',
+      failure(`it takes ${enough} scribes to find all packs`, failed, 'not-executed').message,
+    );
   }
 
   get #voters(): readonly Peer[] {

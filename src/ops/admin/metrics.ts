@@ -124,9 +124,9 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       status.objects.damaged.length,
     ),
     counter(
-      'scriptorium_scribe_repaired_blocks_total',
-      'Damaged blocks of objects that other scribes replaced.',
-      status.objects.repairedBlocks,
+      'scriptorium_scribe_repaired_objects_total',
+      'Damaged snapshots and bundles that other scribes replaced.',
+      status.objects.repaired,
     ),
     gauge('scriptorium_scribe_pack_bytes', 'Size of the packs on its disk.', status.packs.bytes),
     gauge('scriptorium_scribe_missing_packs', 'Packs that it has yet to fetch.', status.packs.missing),

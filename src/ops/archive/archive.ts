@@ -6,8 +6,8 @@
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { StoredBundle } from '../../node/machine/programs/stored-bundle.ts';
+import { sizeOf } from '../../wire/blob.ts';
 import { checkedBlocks, type SnapshotSource } from '../../wire/checked-blocks.ts';
-import { sizeOf } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import {
   decodePart,

@@ -3,7 +3,7 @@
 import { open, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { syncFolder } from '../../storage/packs/new-file.ts';
+import { syncFolder } from '../../storage/blobs/new-file.ts';
 import { ArchiveKey, newKeyText } from './format/key.ts';
 
 const MAX_FILE_BYTES = 256;

@@ -10,7 +10,7 @@ import { isCommitQuorum } from '../../core/quorum.ts';
 import { type LogReaderOptions, readScribeLog } from '../../net/rpc/log-reader.ts';
 import { scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { batchBody } from '../../wire/batch/batch.ts';
+import { batchSection } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
 
 /** What was found of the writes that a load was told are safe. */
@@ -110,7 +110,7 @@ export class Acknowledgements {
       for await (const batch of readScribeLog(scribe)) {
         if (batch.kind !== 'command') continue;
         let index = batch.firstIndex;
-        for (const entry of iterateEntries(batchBody(batch.bytes))) {
+        for (const entry of iterateEntries(batchSection(batch.bytes))) {
           const sequence = this.sequenceAt(index);
           if (sequence !== null && Buffer.compare(entry, command(sequence)) === 0)
             this.#chunkOf(index).heldBy[index % CHUNK_ENTRIES]! |= bit;

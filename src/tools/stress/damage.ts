@@ -1,6 +1,7 @@
 /** Damages the files of a scribe, and brings the scribe back. */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { BLOBS_FOLDER } from '../../storage/blobs/folder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
@@ -8,6 +9,13 @@ import type { Random } from './random.ts';
 
 const SAMPLE_BYTES = 4096;
 const ROTTING_PACKS = 3;
+
+function blobsIn(directory: string, pattern: RegExp): string[] {
+  const folder = join(directory, BLOBS_FOLDER);
+  return (existsSync(folder) ? readdirSync(folder) : [])
+    .filter((name) => pattern.test(name))
+    .map((name) => join(folder, name));
+}
 
 const segmentsIn = (directory: string): string[] =>
   readdirSync(directory)
@@ -22,16 +30,15 @@ export function flipBit(directory: string, random: Random): void {
 
 /** Changes a bit in a few packs of named logs, if there are any. Returns in how many. */
 export function flipBitsInPacks(directory: string, random: Random): number {
-  const folder = join(directory, 'packs');
-  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.pack')) : [];
-  const chosen = new Set(names.slice(0, ROTTING_PACKS).map(() => random.pick(names)));
-  return [...chosen].filter((name) => flipBitIn(join(folder, name), random)).length;
+  const paths = blobsIn(directory, /^\d{16}\.blob$/);
+  const chosen = new Set(paths.slice(0, ROTTING_PACKS).map(() => random.pick(paths)));
+  return [...chosen].filter((path) => flipBitIn(path, random)).length;
 }
 
 /** Changes a bit wherever `mark` stands. Returns how often that is. */
 export function flipMarked(directory: string, mark: Buffer): number {
   let count = 0;
-  for (const path of segmentsIn(directory)) {
+  for (const path of [...segmentsIn(directory), ...blobsIn(directory, /\.blob$/)]) {
     const bytes = readFileSync(path);
     const file = openSync(path, 'r+');
     for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1))

@@ -5,7 +5,7 @@
  *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
  *    8 u64 sublog         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
  *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
- *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`.
+ *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`. Bulk: bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -14,20 +14,24 @@ import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import {
   type Batch,
   type BatchKind,
+  type BulkKind,
   type Configuration,
   type EntryId,
   type Index,
+  isBulk,
   isLoad,
   lastIndex,
+  type PackRange,
   type Swap,
   type Term,
 } from '../../core/types.ts';
-import { ByteReader, badFrame } from '../byte-reader.ts';
+import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
-import { type Codec, flag, struct } from '../codec.ts';
+import { type Codec, struct } from '../codec.ts';
 import { CONFIGURATION } from '../configuration.ts';
-import { MACHINE_CODE } from '../fields.ts';
+import { MACHINE_CODE, SET } from '../fields.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
+import { BULK_HEAD_BYTES, putBulkHead, readBulkHead } from './bulk.ts';
 import {
   commandStart,
   countEntries,
@@ -42,15 +46,21 @@ import { writeSessionHeader } from './session-header.ts';
 export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
 export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
-export const MAX_BODY_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
+export const MAX_SECTION_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
+/** Where the content of a bulk batch begins. */
+export const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
+/** Bytes that must be free in front of the content for `encodeBulkInPlace`. */
+export const BULK_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + STUB_BYTES;
 
 const MAGIC = 0x54414253;
 const VERSION = 1;
-const BODY_CRC_OFFSET = 48;
+const KIND_OFFSET = 5;
+const SECTION_BYTES_OFFSET = 44;
+const SECTION_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
 /** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
-const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap', 'synthetic'];
+const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap', 'synthetic', 'body', 'plan'];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 
@@ -69,14 +79,14 @@ export interface BatchParts extends BatchHeader {
   readonly body: Uint8Array | readonly Uint8Array[];
 }
 
-type BatchPlace = Pick<BatchParts, 'term' | 'firstIndex' | 'timestampMillis'>;
+export type BatchPlace = Pick<BatchParts, 'term' | 'firstIndex' | 'timestampMillis'>;
 
 /** Encodes a batch in a new buffer. Throws TOO_LARGE if the batch exceeds MAX_BATCH_BYTES. */
 export function encodeBatch(parts: BatchParts): Batch {
   const pieces = parts.body instanceof Uint8Array ? [parts.body] : parts.body;
   let bodyBytes = 0;
   for (const piece of pieces) bodyBytes += piece.length;
-  checkBodyBytes(bodyBytes);
+  checkSectionBytes(bodyBytes);
   const bytes = Buffer.allocUnsafe(BATCH_HEADER_BYTES + bodyBytes);
   let end = BATCH_HEADER_BYTES;
   for (const piece of pieces) {
@@ -92,7 +102,7 @@ export function encodeBatch(parts: BatchParts): Batch {
 /** Puts a batch header before the entries in `writer` without copying them. BATCH_HEADROOM_BYTES must be free there. */
 export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'sublog' | 'count'>): Batch {
   const { count, section } = writer.take();
-  checkBodyBytes(section.length);
+  checkSectionBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
   const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
   const { kind, term, firstIndex, timestampMillis } = place;
@@ -102,15 +112,38 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
   return batch;
 }
 
-function checkBodyBytes(bytes: number): void {
-  if (bytes <= MAX_BODY_BYTES) return;
-  throw new ScriptoriumError('TOO_LARGE', `a batch body of ${bytes} bytes; the limit is ${MAX_BODY_BYTES}`);
+/** Makes a bulk batch of `content` without copying it. */
+export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: PackRange, content: Uint8Array): Batch {
+  const bytes = Buffer.from(
+    content.buffer as ArrayBuffer,
+    content.byteOffset - STUB_BYTES,
+    STUB_BYTES + content.length,
+  );
+  const batch = withStub(finishBulk({ kind, ...at, count: 1, bytes }, place));
+  offerHeadroom(bytes);
+  return batch;
+}
+
+function finishBulk(batch: Batch, place: PackRange): Batch {
+  putBulkHead(batchSection(batch.bytes), place);
+  finishBatch(batch.bytes, batch);
+  return { ...batch, place };
+}
+
+const withStub = (batch: Batch): Batch =>
+  batch.bytes.length === STUB_BYTES
+    ? batch
+    : { ...batch, stub: finishBulk({ ...batch, bytes: Buffer.allocUnsafe(STUB_BYTES) }, batch.place!) };
+
+function checkSectionBytes(bytes: number): void {
+  if (bytes <= MAX_SECTION_BYTES) return;
+  throw new ScriptoriumError('TOO_LARGE', `a batch body of ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}`);
 }
 
 /** Writes the header and both checksums of a batch. `bytes` already holds the body. */
 function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
   writeBatchHeader(bytes, 0, bytes.length, header);
-  putU32(bytes, BODY_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length));
+  putU32(bytes, SECTION_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length));
   putU32(bytes, HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET));
 }
 
@@ -148,7 +181,7 @@ export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
 const SWAP: Codec<Swap> = struct({
   from: MACHINE_CODE,
   to: MACHINE_CODE,
-  replays: flag.convert<true | undefined>((isSet) => isSet || undefined, Boolean),
+  replays: SET,
 });
 
 /** Encodes the order to replace the state machine. Its only entry names both modules. */
@@ -156,7 +189,7 @@ export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
   return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(SWAP.encode(swap)) }), swap };
 }
 
-export const batchBody = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
+export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
 
 /** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
 export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
@@ -174,13 +207,15 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const bodyBytes = reader.u32();
   const bodyCrc = reader.u32();
   if (crc32c(bytes, offset, offset + HEADER_CRC_OFFSET) !== reader.u32()) throw badBatch('its header is damaged');
-  if (bodyBytes > MAX_BODY_BYTES) throw badBatch('it is beyond the size limit');
+  if (bodyBytes > MAX_SECTION_BYTES) throw badBatch('it is beyond the size limit');
   const bodyStart = offset + BATCH_HEADER_BYTES;
   const end = bodyStart + bodyBytes;
   if (end > bytes.length) throw badBatch('it ends inside its body');
   if (crc32c(bytes, bodyStart, end) !== bodyCrc) throw badBatch('its body is damaged');
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
   checkSense(batch);
+  if (isBulk(kind))
+    return withStub({ ...batch, place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) });
   if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
   if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
@@ -211,7 +246,8 @@ function checkSense(batch: Batch): void {
   if (batch.term === 0 || batch.firstIndex === 0) throw badBatch('its term or first index is 0');
   if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count) throw badBatch('its count is absurd');
   const stored = batch.kind === 'noop' ? 1 : batch.count;
-  if (countEntries(batchBody(batch.bytes)) !== stored) throw badBatch('its entries are not what it counts');
+  const found = isBulk(batch.kind) ? 1 : countEntries(batchSection(batch.bytes), true);
+  if (found !== stored) throw badBatch('its entries are not what it counts');
   if (!isLoad(batch.kind) && stored !== 1) throw badBatch('its kind holds exactly one entry');
   if (batch.kind === 'noop' && batch.bytes.length !== BATCH_HEADER_BYTES + ENTRY_HEADER_BYTES) {
     throw badBatch('a no-op that says something');
@@ -219,7 +255,7 @@ function checkSense(batch: Batch): void {
 }
 
 function readSkipped(batch: Batch): Index {
-  const reader = new ByteReader(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES));
+  const reader = new ByteReader(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES));
   const skipped = integer(reader);
   asBadBatch(() => reader.end());
   if (skipped === 0 || skipped >= batch.firstIndex) throw badBatch('it skips no earlier entry');
@@ -227,11 +263,11 @@ function readSkipped(batch: Batch): Index {
 }
 
 function readSwap(batch: Batch): Swap {
-  return asBadBatch(() => SWAP.decode(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
+  return asBadBatch(() => SWAP.decode(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
 }
 
 function readLoggedConfiguration(batch: Batch): Configuration {
-  const entry = batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES);
+  const entry = batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES);
   return asBadBatch(() => CONFIGURATION.decode(entry));
 }
 
@@ -267,7 +303,7 @@ export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
   const count = index - batch.firstIndex + 1;
   if (batch.kind === 'noop') return encodeNoopBatch(batch, count);
-  const body = Buffer.from(batchBody(batch.bytes));
+  const body = Buffer.from(batchSection(batch.bytes));
   let end = 0;
   for (let left = count; left > 0; left--) {
     const call = sessionHeaderAt(body, end);
@@ -312,8 +348,9 @@ export class BatchCursor {
 
   #enterBatch(): void {
     const { firstIndex, count } = readBatchPlace(this.#bytes, this.#offset);
-    this.#offset += BATCH_HEADER_BYTES;
+    const hasCommands = !isBulk(KINDS[this.#bytes[this.#offset + KIND_OFFSET]!]!);
+    this.#offset += BATCH_HEADER_BYTES + (hasCommands ? 0 : u32At(this.#bytes, this.#offset + SECTION_BYTES_OFFSET));
     this.#index = firstIndex - 1;
-    this.#left = count;
+    this.#left = hasCommands ? count : 0;
   }
 }

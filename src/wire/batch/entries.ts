@@ -1,11 +1,14 @@
 /**
  * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
  * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
+ * If the next bit is set, the place of the command's body follows: u64 pack, u32 offset, u32 length. Only a leader sets that.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import type { PackRange } from '../../core/types.ts';
 import { u32At } from '../byte-reader.ts';
+import { putU32, putU64 } from '../byte-writer.ts';
 import {
   countInCall,
   readSessionHeader,
@@ -16,6 +19,8 @@ import {
 
 export const ENTRY_HEADER_BYTES = 4;
 const HAS_SESSION = 0x8000_0000;
+const HAS_BODY = 0x4000_0000;
+export const PLACE_BYTES = 16;
 const MAX_UNUSED_BYTES = 4096;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
@@ -78,6 +83,16 @@ export class EntryWriter {
     writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
   }
 
+  /** Makes room for the place of a body in the last entry, which begins at `offset`. Returns a function that fills it in. */
+  addPlace(offset: number): (place: PackRange) => void {
+    const end = this.#reserve(PLACE_BYTES);
+    const entry = this.#headroomBytes + offset;
+    const start = commandStart(this.#bytes, entry);
+    this.#bytes.copyWithin(start + PLACE_BYTES, start, end);
+    putU32(this.#bytes, entry, u32At(this.#bytes, entry) + HAS_BODY + PLACE_BYTES);
+    return (place) => putPlace(this.#bytes, start, place);
+  }
+
   take(): { readonly count: number; readonly section: Uint8Array } {
     // If the log entries fill less than half of a large buffer, copy them to a smaller one: they may be kept for long.
     if (this.#bytes.length > Math.max(MAX_UNUSED_BYTES, this.#end * 2)) this.#move(this.#end);
@@ -103,6 +118,20 @@ export class EntryWriter {
   }
 }
 
+export function putPlace(bytes: Uint8Array, at: number, { pack, offset, length }: PackRange): void {
+  putU64(bytes, at, pack);
+  putU32(bytes, at + 8, offset);
+  putU32(bytes, at + 12, length);
+}
+
+/** Where the body of the entry at `offset` lies; undefined if it has none. */
+export function bodyAt(section: Uint8Array, offset: number): PackRange | undefined {
+  if (!hasBody(section, offset)) return undefined;
+  const at = commandStart(section, offset) - PLACE_BYTES;
+  const pack = u32At(section, at) + u32At(section, at + 4) * 2 ** 32;
+  return { pack, offset: u32At(section, at + 8), length: u32At(section, at + 12) };
+}
+
 export function encodeEntry(entry: Uint8Array): Uint8Array {
   const writer = new EntryWriter(ENTRY_HEADER_BYTES + entry.length);
   writer.append(entry);
@@ -110,14 +139,14 @@ export function encodeEntry(entry: Uint8Array): Uint8Array {
 }
 
 /** Counts the log entries in an encoded list. Returns -1 if the list is malformed or an entry is too large (N05). */
-export function countEntries(section: Uint8Array): number {
+export function countEntries(section: Uint8Array, allowsBodies = false): number {
   let offset = 0;
   let count = 0;
   /** Value of `count` after the last entry of the current call. */
   let callEnd = 0;
   while (offset < section.length) {
     const length = entryLength(section, offset);
-    if (length < 0) return -1;
+    if (length < 0 || (!allowsBodies && hasBody(section, offset))) return -1;
     if (hasSessionHeader(section, offset)) {
       const inCall = countInCall(section, offset + ENTRY_HEADER_BYTES);
       if (inCall === 0 || count < callEnd) return -1;
@@ -134,10 +163,13 @@ export const sessionHeaderAt = (section: Uint8Array, offset: number): SessionHea
   hasSessionHeader(section, offset) ? readSessionHeader(section, offset + ENTRY_HEADER_BYTES) : null;
 
 const hasSessionHeader = (section: Uint8Array, offset: number): boolean => section[offset + 3]! >= 0x80;
+const hasBody = (section: Uint8Array, offset: number): boolean => (section[offset + 3]! & 0x40) !== 0;
+const headBytesAt = (section: Uint8Array, offset: number): number =>
+  (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0) + (hasBody(section, offset) ? PLACE_BYTES : 0);
 
-/** Offset of the command in the entry at `offset`, after the length and the session header. */
+/** Offset of the command in the entry at `offset`, after the length, the session header and the place. */
 export const commandStart = (section: Uint8Array, offset: number): number =>
-  offset + ENTRY_HEADER_BYTES + (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0);
+  offset + ENTRY_HEADER_BYTES + headBytesAt(section, offset);
 
 /** Yields the commands of an entry section as views, without session headers. Throws BAD_BATCH if it is malformed. */
 export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void, undefined> {
@@ -157,9 +189,8 @@ export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void
  */
 export function entryLength(section: Uint8Array, offset: number): number {
   if (section.length - offset < ENTRY_HEADER_BYTES) return -1;
-  const word = u32At(section, offset);
-  const head = word >= HAS_SESSION ? SESSION_HEADER_BYTES : 0;
-  const length = word & ~HAS_SESSION;
+  const head = headBytesAt(section, offset);
+  const length = u32At(section, offset) & ~(HAS_SESSION | HAS_BODY);
   const fits = length >= head && length <= MAX_ENTRY_BYTES + head;
   return fits && length <= section.length - offset - ENTRY_HEADER_BYTES ? length : -1;
 }

@@ -159,14 +159,17 @@ for (const [mishap, code] of Object.entries(MISHAPS))
     const { logs } = new LocalLogs();
     const log = logs.log('a');
     const fill = async (): Promise<void> => {
-      for (let left = 4; left > 0; left--) await log.append(Buffer.alloc(600_000)); // two to a page
+      for (let left = 20; left > 0; left--) await log.append(Buffer.alloc(600_000));
     };
     await fill();
     const readers: AsyncGenerator<unknown, void>[] = [log.read(), log.follow(), logs.follow()];
     for (const reader of [...readers, ...readers]) await next(reader);
-    await (mishap === 'trimmed' ? log.truncatePrefix(3) : log.delete());
+    await (mishap === 'trimmed' ? log.truncatePrefix(19) : log.delete());
     if (mishap === 'deleted and made again') await fill();
-    for (const reader of readers) await assert.rejects(reader.next(), { code, outcome: 'not-executed' });
+    const beyondReadAhead = async (reader: AsyncGenerator<unknown, void>): Promise<void> => {
+      for (let left = 10; left > 0; left--) await reader.next();
+    };
+    for (const reader of readers) await assert.rejects(beyondReadAhead(reader), { code, outcome: 'not-executed' });
   });
 
 test('a follower that waits for a log misses no record that is trimmed at once', async () => {

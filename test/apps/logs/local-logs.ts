@@ -33,7 +33,8 @@ export class LocalLogs {
     const service: Partial<LogService> = {
       propose: async (command, options) => {
         if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
-        return { index: this.index + 1, result: this.apply(command) };
+        const result = this.apply(command, options?.body);
+        return { index: this.index, result };
       },
       proposeBatch: async (commands) => ({
         firstIndex: this.index + 1,
@@ -69,8 +70,10 @@ export class LocalLogs {
     return new LogServer(host as LogHost, { ...systemClock, wallMillis: () => this.now });
   }
 
-  apply(command: Uint8Array): Uint8Array {
-    const context = new Entry(++this.index, 1, this.now);
+  apply(command: Uint8Array, body?: Uint8Array): Uint8Array {
+    if (body !== undefined) this.server.bodies.check?.(command, [body.subarray(0, 5), body.subarray(5)]);
+    const place = body && this.packs.place(this.#machine, ++this.index, body);
+    const context = new Entry(++this.index, 1, this.now, place);
     try {
       return this.#machine.apply(command, context) as Uint8Array;
     } catch (cause) {

@@ -114,3 +114,35 @@ test('a malformed command or query changes nothing', () => {
     }),
   );
 });
+
+test('the extents that a body makes of a tail do not depend on when the state was restored', async () => {
+  const stateOf = async (isRestored: boolean): Promise<Buffer> => {
+    const local = new LocalLogs();
+    const log = local.logs.log('a');
+    for (let index = 1; index <= 600; index++) {
+      await log.append(Buffer.alloc(1000));
+      if (index === 60) await log.truncatePrefix(5);
+      if (index === 60 && isRestored) local.restart();
+    }
+    await log.append(Buffer.alloc(20_000));
+    return local.snapshot();
+  };
+  assert.ok((await stateOf(true)).equals(await stateOf(false)));
+});
+
+test('a body is refused unless it has just the records that its append says', () => {
+  const record = Buffer.concat([Buffer.of(1), Buffer.alloc(11), Buffer.from('x')]);
+  const append = (body: Uint8Array, isJson = false, count = 1) => {
+    const records = { offset: 0, isJson, runs: [{ count, bytes: 13 * count }] };
+    return new LocalLogs().apply(
+      encodeOperation({ kind: OPERATION.append, log: 'a', fence: 0, at: 0, cursor: null, records }),
+      body,
+    );
+  };
+  append(record);
+  assert.throws(() => append(record, true), /no JSON/);
+  assert.throws(() => append(record.with(0, 0)), /other records/);
+  assert.throws(() => append(record.with(0, 2)), /ends inside/);
+  assert.throws(() => append(record.with(5, 1)), /time of its own/);
+  assert.throws(() => append(Buffer.concat([record, record])), /more than records/);
+});

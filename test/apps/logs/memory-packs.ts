@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { PackStore } from '../../../src/net/rpc/packs.ts';
+import { Entry, type PackRange, type StateMachine } from '../../../src/service.ts';
 import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/pack-plan.ts';
-import { fitsTicket, type PackRange, RANGES } from '../../../src/wire/ticket.ts';
+import { fitsTicket, RANGES } from '../../../src/wire/ticket.ts';
 
 export class MemoryPacks implements PackStore {
   readonly stored = new Map<number, Buffer>();
@@ -18,9 +19,24 @@ export class MemoryPacks implements PackStore {
   disturb: (call: 'write' | 'read' | 'retain') => Promise<void> | void = () => {};
   #retain = (): void => {};
   #index = 0;
+  #open = 0;
 
   get bytes(): number {
     return [...this.stored.values()].reduce((sum, { length }) => sum + length, 0);
+  }
+
+  /** Gives a body its place as a leader does, at the entry `index`. */
+  place(machine: StateMachine, index: number, body: Uint8Array): PackRange {
+    if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
+    const before = this.stored.get(this.#open)!;
+    this.stored.set(this.#open, Buffer.concat([before, body]));
+    return { pack: this.#open, offset: before.length, length: body.length };
+  }
+
+  open(machine: StateMachine, index: number, pack: number): void {
+    this.#open = pack;
+    if (pack !== 0) this.stored.set(pack, Buffer.alloc(0));
+    machine.packOpened?.(pack, new Entry(index, 1, 0));
   }
 
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
@@ -63,7 +79,7 @@ export class MemoryPacks implements PackStore {
     const pack = this.stored.get(id);
     if (pack === undefined) throw new ScriptoriumError('RANGE_GONE', `there is no pack ${id}`);
     assert.ok(offset + length <= pack.length);
-    return pack.subarray(offset, offset + length);
+    return Buffer.from(pack.subarray(offset, offset + length));
   }
 
   async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array> {
@@ -77,13 +93,14 @@ export class MemoryPacks implements PackStore {
     return Promise.all(RANGES.decode(ticket).map(({ pack, offset, length }) => this.read(pack, offset, length)));
   };
 
-  async retain({ index, through, live }: Parameters<PackStore['retain']>[0]): Promise<void> {
+  async retain({ index, through, live, open }: Parameters<PackStore['retain']>[0]): Promise<void> {
     this.calls++;
     await this.disturb('retain');
     if (index < this.#index) return;
     this.#index = index;
     this.#retain = () => {
-      for (const id of this.stored.keys()) if (id <= through && !live.includes(id)) this.stored.delete(id);
+      for (const id of this.stored.keys())
+        if (id <= through && ![...live, ...open].includes(id)) this.stored.delete(id);
     };
     this.#retain();
   }

@@ -38,8 +38,10 @@ export class PackedLogs {
       return () => this.#timers.delete(timer);
     };
     const service: Partial<LogService> = {
-      propose: async (command) => {
-        const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now)) as Uint8Array;
+      propose: async (command, { body } = {}) => {
+        const place = body && this.packs.place(this.#machine, ++this.index, body);
+        if (place?.offset === 0) systemClock.setTimer(1000, () => this.#closePack());
+        const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now, place)) as Uint8Array;
         this.packs.log.set(this.index, Buffer.from(command));
         this.packer.applied();
         return { index: this.index, result };
@@ -89,6 +91,11 @@ export class PackedLogs {
     this.#pages = this.#newReader();
     this.packer.stop();
     this.packer = this.#newPacker();
+  }
+
+  #closePack(): void {
+    this.packs.open(this.#machine, ++this.index, 0);
+    this.packer.applied();
   }
 
   #newReader(): PageReader {

@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
 import { decodePackedPage } from '../../../src/apps/logs/format/packed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
-import { DEFAULT_SETTINGS, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
-import { encodeTierOperation, type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
+import { DEFAULT_SETTINGS, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
+import { type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
 import { Evictor } from '../../../src/apps/logs/server/tiers/evictor.ts';
 import { Victims } from '../../../src/apps/logs/server/tiers/packer.ts';
 import { TieredPacks } from '../../../src/apps/logs/server/tiers/tiered-packs.ts';
@@ -16,6 +16,7 @@ import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/service.ts';
+import { MAX_LATER_PACKS } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';
 import { PackedLogs } from './packed-logs.ts';
 
@@ -35,7 +36,10 @@ async function readAll(log: NamedLog, options: ReadOptions = {}): Promise<Writte
 const sizeOf = (records: readonly Written[]): number => records.reduce((sum, { text }) => sum + 12 + text.length, 0);
 const NAMES = ['a', 'b', 'c', 'd'];
 const name = fc.constantFrom(...NAMES);
-const sizes = fc.array(fc.oneof({ weight: 9, arbitrary: fc.nat(40) }, fc.nat(900)), { minLength: 1, maxLength: 9 });
+const sizes = fc.array(
+  fc.oneof({ weight: 27, arbitrary: fc.nat(40) }, { weight: 3, arbitrary: fc.nat(900) }, fc.constant(17_000)),
+  { minLength: 1, maxLength: 9 },
+);
 const step = fc.oneof(
   { weight: 12, arbitrary: fc.record({ kind: fc.constant('append'), name, sizes }) },
   { weight: 8, arbitrary: fc.record({ kind: fc.constant('pass'), millis: fc.constantFrom(0, 3, 20, 150, 1200) }) },
@@ -124,7 +128,7 @@ async function fork(world: PackedLogs, source: string, lastIndex: number): Promi
   );
   const fork = { source, sourceId: id, lastIndex, anchor: 0, subOffset: 0 };
   const stream = { log, settings: DEFAULT_SETTINGS, retention: {}, closes: false, fork, records: [] };
-  const { status } = await world.sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.create, ...stream }), true);
+  const { status } = await world.sender.send({ kind: STREAM_OPERATION.create, ...stream });
   assert.equal(status, 0);
   return log;
 }
@@ -217,7 +221,7 @@ test('a move that does not agree with the log, or comes in an outdated pack, dro
   await world.logs.log('a').appendBatch(Array(3).fill(Buffer.alloc(8)));
   const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openPack });
   const commit = (pack: number, move: Move) =>
-    world.sender.send(encodeTierOperation({ kind: TIER_OPERATION.commitPack, pack, moves: [move] }), false);
+    world.sender.send({ kind: TIER_OPERATION.commitPack, pack, moves: [move] });
   const right = { log: 'a', id: 2, firstIndex: 1, count: 2, bytes: 40, oldestMillis: world.now };
   const mistakes = [
     { id: 3 },
@@ -230,6 +234,7 @@ test('a move that does not agree with the log, or comes in an outdated pack, dro
   for (const wrong of [...mistakes, { oldestMillis: 1 }])
     assert.equal((await commit(await open(), { ...right, ...wrong })).value, 0, JSON.stringify(wrong));
   const [outdated, newest] = [await open(), await open()];
+  for (let later = 1; later < MAX_LATER_PACKS; later++) await open();
   assert.equal((await commit(outdated, right)).status, TIER_STATUS.stale);
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [60, []]);
   assert.equal((await commit(newest, right)).value, 1);
@@ -241,7 +246,8 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   const origin = new Records(ledger);
   for (let count = 0; count < 6; count++) origin.append(Buffer.alloc(8), 5);
   const place = (records: Records, count: number): number => {
-    const extent = { pack: ledger.open(), offset: 0, firstIndex: 1, count, bytes: 20 * count, oldestMillis: 5 };
+    ledger.index++;
+    const extent = { pack: ledger.open()!, offset: 0, firstIndex: 1, count, bytes: 20 * count, oldestMillis: 5 };
     ledger.commit(extent.pack, extent.bytes, () => assert.ok(records.place(extent)));
     return extent.pack;
   };
@@ -336,10 +342,15 @@ describe('eviction', () => {
   });
 
   test('a cold pack is emptied only when little of it is used', () => {
-    const packs = [0.5, 0.2, 0.5].map((share, at) => ({ id: at + 1, bytes: 4000, usedBytes: 4000 * share }));
+    const packs = [0.5, 0.2, 0.5].map((share, at) => ({
+      id: at + 1,
+      bytes: 4000,
+      usedBytes: 4000 * share,
+      hasBodies: false,
+    }));
     assert.deepEqual(new Victims(packing).choose(packs, 0), [1, 2, 3]);
     assert.deepEqual(new Victims(packing).choose(packs, 2), [3]);
-    assert.deepEqual(new Victims(packing).choose([{ id: 1, bytes: 4000, usedBytes: 100 }], 2), [1]);
+    assert.deepEqual(new Victims(packing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasBodies: false }], 2), [1]);
   });
 
   test('tails are packed while a trim waits for the archive', async (context) => {
@@ -389,35 +400,39 @@ describe('a read of a pack', () => {
 
 describe('a reader with tickets', () => {
   /** 65 records of 20 kB, of which the last five are not packed. */
-  async function written(context: TestContext) {
+  async function written(context: TestContext, recordBytes = 20_000) {
     const world = new PackedLogs(context, 512 * 1024);
     const log = world.logs.log('a');
     const records: Written[] = [];
     for (let index = 1; index <= 65; index++) {
-      records.push({ index, timestampMillis: world.now, text: `${index}`.padEnd(20_000, '-') });
+      records.push({ index, timestampMillis: world.now, text: `${index}`.padEnd(recordBytes, '-') });
       await log.append(Buffer.from(records.at(-1)!.text));
       await world.pass(index === 60 ? 3000 : 1);
     }
     return { world, log, records };
   }
 
-  test('gets just the records that it wants, also of a fork and of a trimmed log', async (context) => {
-    const { world, log, records } = await written(context);
-    for (const from of [1, 2, 5, 30, 59, 60, 61])
-      for (const limit of [1, 4, 7, 33, 100])
-        assert.deepEqual(await readAll(log, { from, limit }), records.slice(from - 1, from - 1 + limit));
-    assert.deepEqual(await readAll(log, { since: records[6]!.timestampMillis }), records.slice(6));
-    const forked = world.logs.log(await fork(world, 'a', 10));
-    await forked.append(Buffer.from('own'));
-    await log.truncatePrefix(2);
-    const before = world.packs.ticketsRead;
-    assert.deepEqual(await readAll(forked), [
-      ...records.slice(0, 10),
-      { index: 11, timestampMillis: world.now, text: 'own' },
-    ]);
-    assert.deepEqual(await readAll(log), records.slice(2));
-    assert.ok(world.packs.ticketsRead >= before + 2);
-  });
+  for (const [how, bytes] of [
+    ['in commands', 15_000],
+    ['as bodies', 20_000],
+  ] as const)
+    test(`gets just the records that it wants, also of a fork and of a trimmed log, if they came ${how}`, async (context) => {
+      const { world, log, records } = await written(context, bytes);
+      for (const from of [1, 2, 5, 30, 59, 60, 61])
+        for (const limit of [1, 4, 7, 33, 100])
+          assert.deepEqual(await readAll(log, { from, limit }), records.slice(from - 1, from - 1 + limit));
+      assert.deepEqual(await readAll(log, { since: records[6]!.timestampMillis }), records.slice(6));
+      const forked = world.logs.log(await fork(world, 'a', 10));
+      await forked.append(Buffer.from('own'));
+      await log.truncatePrefix(2);
+      const before = world.packs.ticketsRead;
+      assert.deepEqual(await readAll(forked), [
+        ...records.slice(0, 10),
+        { index: 11, timestampMillis: world.now, text: 'own' },
+      ]);
+      assert.deepEqual(await readAll(log), records.slice(2));
+      assert.ok(world.packs.ticketsRead >= before + 2);
+    });
 
   test('gets no larger a first page than a worker would send', async (context) => {
     const { world, log } = await written(context);
@@ -428,7 +443,7 @@ describe('a reader with tickets', () => {
   });
 
   test('is not sent to the scribes for a part of an extent', async (context) => {
-    const { world, log } = await written(context);
+    const { world, log } = await written(context, 15_000);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
     assert.equal(world.packs.ticketsRead, 0);
   });

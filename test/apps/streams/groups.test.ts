@@ -57,24 +57,29 @@ test('a JSON stream takes dead letters, whatever the originals are', async (cont
 
 test('the longest records of HTTP become dead letters, and one that cannot stops no group', async (context) => {
   const { local, ask } = await localStreams(context);
-  const [name, body] = ['n'.repeat(200), 'x'.repeat(MIB + 9)];
+  const [name, body] = ['n'.repeat(200), 'x'.repeat(16 * MIB)];
   await ask('PUT', name, TEXT, body);
-  assert.equal((await failAll(local.logs.log(name).group('g'.repeat(200), ONCE)))?.deadLetters, 2);
+  assert.equal((await failAll(local.logs.log(name).group('g'.repeat(200), ONCE)))?.deadLetters, 1);
   assert.ok((await originals(local)).join('') === body);
-  const status = await failAll(local.logs.log('failed').group('again', { ...ONCE, deadLetter: 'worse' }));
-  assert.deepEqual([status?.deadLetters, status?.refused], [1, 1]);
+  // Each letter of a letter is longer by the names of log and group.
+  const [worse, worst] = ['w'.repeat(200), 'x'.repeat(200)];
+  await failAll(local.logs.log('failed').group('g'.repeat(200), { ...ONCE, deadLetter: worse }));
+  const status = await failAll(local.logs.log(worse).group('g'.repeat(200), { ...ONCE, deadLetter: worst }));
+  assert.deepEqual([status?.deadLetters, status?.refused], [0, 1]);
 });
 
 test('forks and dead letters wait while too many records are in memory', async (context) => {
   const { local, ask } = await localStreams(context);
   const fork = (name: string) => ask('PUT', name, { 'stream-forked-from': '/v1/stream/source' });
   const tailBytes = () => decodeCatalog(local.ask(encodeCatalogQuery())).tailBytes;
-  await ask('PUT', 'source', TEXT, 'x'.repeat(2 * MIB));
+  await ask('PUT', 'jobs', TEXT, 'job');
+  await ask('PUT', 'source', TEXT);
+  for (let left = 256; left > 0; left--) await ask('POST', 'source', TEXT, 'x'.repeat(8192));
   for (let number = 1; number < 32; number++) await fork(`fork${number}`);
   const [bytes, index] = [tailBytes(), local.index];
   const waiting = fork('last');
   while (local.index === index) await turn();
-  assert.equal((await failAll(local.logs.log('source').group('mail', ONCE)))?.refused, 3);
+  assert.equal((await failAll(local.logs.log('jobs').group('mail', ONCE)))?.refused, 1);
   assert.equal(tailBytes(), bytes);
   await local.logs.log('fork1').delete();
   assert.equal((await waiting).status, 201);

@@ -3,9 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DurableStream, IdempotentProducer } from '@durable-streams/client';
 import fc from 'fast-check';
-import { joinMessages, splitMessages } from '../../../src/apps/logs/format/json.ts';
-import { decodeAnswers } from '../../../src/apps/logs/format/operations.ts';
-import { encodeParts, STREAM_STATUS } from '../../../src/apps/logs/format/streams.ts';
+import { isJson, joinMessages, splitMessages } from '../../../src/apps/logs/format/json.ts';
+import { STREAM_STATUS } from '../../../src/apps/logs/format/streams.ts';
 import { Producers } from '../../../src/apps/logs/state/producers.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { JSON_TYPE, localStreams, producer, TEXT } from './local-streams.ts';
@@ -125,7 +124,6 @@ test('what is malformed gets its 4xx and reaches no log', async (context) => {
     [400, 'POST', 's', { ...JSON_TYPE, 'if-match': 'W/"1"' }, '1'],
     [400, 'POST', 's', { ...JSON_TYPE, 'stream-seq': 'x'.repeat(256) }, '1'],
     [400, 'POST', 's', producer(0, 0, 'é'), '1'],
-    [413, 'POST', 's', JSON_TYPE, `"${'x'.repeat(2 ** 20)}"`],
     [413, 'POST', 's', JSON_TYPE, `[${'1,'.repeat(250_000)}1]`],
     [400, 'GET', 's?offset=0000000000000001_0000000000000000'],
     [400, 'GET', 's?offset=-1&live=yes'],
@@ -201,16 +199,14 @@ test('the batches of the stock producer, which are larger than a command, are st
   assert.deepEqual(stored, messages);
 });
 
-test('a long text is cut between characters, and parts that make no operation store nothing', async (context) => {
+test('a body of up to 16 MiB is one record', async (context) => {
   const { local, ask } = await localStreams(context);
-  const text = '€'.repeat(500_000);
-  assert.equal((await ask('PUT', 's', TEXT, text)).status, 201);
+  const text = `${'€'.repeat((2 ** 24 - 1) / 3)}.`;
+  assert.equal((await ask('PUT', 's', TEXT, 'before')).status, 201);
+  assert.equal((await ask('POST', 's', TEXT, text)).status, 204);
   const first = await ask('GET', 's');
-  assert.ok(first.text + (await ask('GET', `s?offset=${first.offset}`)).text === text);
-  for await (const { bytes } of local.logs.log('s').read()) assert.equal(bytes.length % 3, 0);
-  const [head, rest] = encodeParts('s', Buffer.alloc(1_500_000, 49)) as [Uint8Array, Uint8Array];
-  const statuses = [rest, head, rest].map((part) => decodeAnswers(local.apply(part), 1)[0]?.status);
-  assert.deepEqual(statuses, [STREAM_STATUS.badParts, 0, STREAM_STATUS.badParts]);
+  assert.ok(first.text + (await ask('GET', `s?offset=${first.offset}`)).text === `before${text}`);
+  assert.equal((await local.logs.log('s').status()).lastIndex, 2);
 });
 
 test('a lost answer is found out for a producer, and called unknown for anybody else', async (context) => {
@@ -249,4 +245,29 @@ test('an append outlasts a full queue and a session that was forgotten', async (
   };
   assert.equal((await ask('POST', 's', TEXT, 'once')).status, 204);
   assert.equal((await ask('GET', 's')).text, 'once');
+});
+
+test('JSON is what JSON.parse takes, however deep it is', () => {
+  const parses = (text: string): boolean => {
+    try {
+      return JSON.parse(text) !== undefined;
+    } catch {
+      return false;
+    }
+  };
+  const token = fc.constantFrom(...'[]{}",: \n\t\f\\u01-+.eEaé', '', 'true', 'nul', '"k":', '\\u00aF', '""');
+  const changed = fc
+    .tuple(fc.json(), fc.nat(40), fc.nat(1), token)
+    .map(([text, at, cut, part]) => text.slice(0, at) + part + text.slice(at + cut));
+  const texts = fc.oneof(changed, fc.string({ unit: token, maxLength: 7 }));
+  fc.assert(
+    fc.property(texts, (text) => isJson(Buffer.from(text)) === parses(text)),
+    { numRuns: 30_000 },
+  );
+  const deep = `${'[{"a":'.repeat(100_000)}1${'}]'.repeat(100_000)}`;
+  assert.deepEqual(
+    [deep, deep.slice(0, -1), `${deep.slice(0, -1)}}`].map((text) => isJson(Buffer.from(text))),
+    [true, false, false],
+  );
+  assert.equal(isJson(Uint8Array.of(0x22, 0xff, 0x22)), false);
 });

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
@@ -99,8 +99,8 @@ class Rolling {
   }
 }
 
-/** The last commit that speaks only the previous protocol. */
-const PREVIOUS = '54481cbb';
+/** No commit speaks only the previous protocol yet. Until one is named here, a copy of this build stands in, held to that protocol. */
+const PREVIOUS = 'held-back';
 
 const SMALL_PACKS = JSON.stringify({ packing: { packBytes: 64 * 1024, packMillis: 1000 } });
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
@@ -238,6 +238,13 @@ function buildPrevious(reference: string, scratch: string): string {
   if (existsSync(reference)) return resolve(reference);
   const [root, sources] = [join(scratch, 'previous'), join(scratch, 'previous.tar')];
   mkdirSync(root);
+  if (reference === 'held-back') {
+    for (const name of ['dist/src', 'package.json']) cpSync(join(ROOT, name), join(root, name), { recursive: true });
+    for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(root, name));
+    const path = join(root, 'dist', 'src', 'wire', 'protocols.js');
+    writeFileSync(path, readFileSync(path, 'utf8').replace(/PROTOCOL_MAX = \d+/, 'PROTOCOL_MAX = PROTOCOL_MIN'));
+    return root;
+  }
   run(ROOT, 'git', 'archive', '--output', sources, reference);
   run(root, 'tar', '-xf', sources);
   if (hasAllPackagesOf(root)) symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));

@@ -33,7 +33,7 @@ test('a block with memory of its own is moved, and one that shares its memory is
   const feed = new BlockFeed(() => {});
   const { port } = feed.source;
   const own = new Uint8Array(1000).fill(1).subarray(32);
-  const shared = new Uint8Array(1000).fill(2).subarray(500);
+  const shared = new Uint8Array(2000).fill(2).subarray(1500);
   const expected = [own.slice(), shared.slice(), null];
   const received: unknown[] = [];
   port.on('message', (block) => received.push(block));

@@ -3,20 +3,19 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { openClientConnection, type ScribeBackend } from '../../../src/node/scribe/client-connection.ts';
-import { TicketKeys } from '../../../src/node/scribe/packs/ticket-keys.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import type { BlobAnswer } from '../../../src/wire/blob-protocol.ts';
 import { decodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { livenessOf, PING } from '../../../src/wire/frame.ts';
-import type { ObjectAnswer } from '../../../src/wire/object-protocol.ts';
 import { MAX_BLOCK_REQUESTS } from '../../../src/wire/snapshot.ts';
 import { REQUESTS } from '../../wire/samples.ts';
 
 const missing = (): Promise<never> => Promise.reject(new ScriptoriumError('RANGE_GONE', 'there is none'));
-const NO_OBJECTS = { call: missing, close: () => {} };
+const NO_BLOBS = { call: missing, close: () => {} };
 
 const TIMES = { p50Micros: 900, maxMicros: 4000 };
 
-function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
+function open(blobs: ScribeBackend['blobs'] = NO_BLOBS) {
   const sent: Uint8Array[] = [];
   const closings: string[] = [];
   const link = {
@@ -31,9 +30,7 @@ function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
   };
   return {
     desk: openClientConnection(link, {
-      objects,
-      ranges: { keys: new TicketKeys({ now: () => 0 }), serve: () => assert.fail() },
-      packs: { call: () => assert.fail(), close() {} },
+      blobs,
       status: () => ({ is: 'well' }),
       measureDisk: async () => TIMES,
       probeDisk: () => assert.fail('no probe is asked for'),
@@ -80,26 +77,26 @@ describe('a scribe asked by a client', () => {
   });
 
   test('C08: refuses requests for blocks beyond a bound, and takes new ones when it has answered', async () => {
-    const answers: ((answer: ObjectAnswer) => void)[] = [];
-    const call = () => new Promise<ObjectAnswer>((resolve) => answers.push(resolve));
-    const { desk, sent } = open({ ...NO_OBJECTS, call });
-    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readBlock, request }));
+    const answers: ((answer: BlobAnswer) => void)[] = [];
+    const call = () => new Promise<BlobAnswer>((resolve) => answers.push(resolve));
+    const { desk, sent } = open({ ...NO_BLOBS, call });
+    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readBlob, request }));
     for (let request = 0; request <= MAX_BLOCK_REQUESTS; request++) ask(request);
     assert.equal(answers.length, MAX_BLOCK_REQUESTS);
     const refusal = decodeReply(sent[0] as Uint8Array);
     assert.ok(refusal.kind === 'failure' && refusal.request === MAX_BLOCK_REQUESTS);
     assert.deepEqual([refusal.code, refusal.outcome], ['OVERLOADED', 'not-executed']);
-    answers[0]?.({ kind: 'objectBlock', bytes: Buffer.from('block') });
+    answers[0]?.({ kind: 'blobPiece', piece: Buffer.from('block') });
     await new Promise(setImmediate);
-    assert.deepEqual(decodeReply(sent[1] as Uint8Array).kind, 'objectBlock');
+    assert.deepEqual(decodeReply(sent[1] as Uint8Array).kind, 'blobPiece');
     ask(100);
     assert.equal(answers.length, MAX_BLOCK_REQUESTS + 1);
   });
 
   test('C05: sends no blocks to a client that does not read its answers', () => {
-    const { desk, sent, link } = open({ ...NO_OBJECTS, call: () => assert.fail('it was read') });
+    const { desk, sent, link } = open({ ...NO_BLOBS, call: () => assert.fail('it was read') });
     link.outboxBytes = 2 ** 30;
-    desk.message(encodeRequest(REQUESTS.readBlock));
+    desk.message(encodeRequest(REQUESTS.readBlob));
     const reply = decodeReply(sent[0] as Uint8Array);
     assert.ok(reply.kind === 'failure' && reply.code === 'OVERLOADED');
   });

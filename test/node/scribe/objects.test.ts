@@ -1,6 +1,8 @@
 /** Scribes among themselves: what a quorum has stored reaches all of them, and damage is repaired from peers. */
 
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { NAMED_LOGS } from '../../../src/logs.ts';
@@ -16,12 +18,14 @@ import {
 import { Client } from '../../../src/node/client/client.ts';
 import { formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { encodePieces } from '../../../src/wire/blob.ts';
+import { descriptorOf, idOf } from '../../../src/wire/objects.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../src/wire/snapshot.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
-import { blocksNamed, collect, damage, sumsOf } from '../../storage/objects.ts';
+import { blocksNamed, collect, damage } from '../../storage/objects.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 
-const BLOCKS = blocksNamed('the state', 20);
+const BLOCKS = blocksNamed('the state', 6);
 const AT_ONCE = { bytes: 0, millis: 0 };
 const ALL = [0, 1, 2];
 
@@ -52,7 +56,7 @@ async function startScribes(context: TestContext) {
           .map((node) => node.status())
           .every(({ snapshot, objects }) => snapshot?.index === index && objects.damaged.length === 0) || undefined,
     );
-  return { access, addresses, nodes, store, storeProven, restart, whole };
+  return { rig, access, addresses, nodes, store, storeProven, restart, whole };
 }
 
 describe('objects on scribes', { concurrency: true }, () => {
@@ -82,7 +86,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     const snapshot = await storeProven(50, addresses.slice(1));
     await whole(50);
     const late = addresses.slice(0, 1);
-    assert.equal(nodes[0]?.status().logStart.index, 50);
+    await until('its log to start there', () => nodes[0]?.status().logStart.index === 50 || undefined);
     assert.deepEqual(await collect(readSnapshot(access, late, snapshot)), BLOCKS);
     assert.deepEqual(await findBundles(access, late, meta.toString('hex', 0, 16)), [id]);
     assert.deepEqual(await findBundles(access, late, 'ab'.repeat(16)), []);
@@ -90,24 +94,24 @@ describe('objects on scribes', { concurrency: true }, () => {
     await assert.rejects(loadObject(access, late, id, 3), { code: 'TOO_LARGE' });
   });
 
-  test('S09: each scribe is damaged in another block, or in the checksums, and all are repaired', async (context) => {
+  test('S09: each scribe is damaged in another block, and all are repaired', async (context) => {
     const { access, addresses, nodes, storeProven, restart, whole } = await startScribes(context);
     const snapshot = await storeProven(50);
     await whole(50);
-    const parts = [BLOCKS[2]!, BLOCKS[19]!, sumsOf(BLOCKS).table];
+    const parts = [BLOCKS[2]!, BLOCKS[5]!, BLOCKS[0]!];
     await restart(ALL, (directory, number) => damage(directory, parts[number]!));
-    await whole(50);
-    for (const node of nodes) assert.equal(node.status().objects.repairedBlocks, 1);
+    await until('the repairs', () => nodes.every((node) => node.status().objects.repaired === 1) || undefined);
     for (const address of addresses) assert.deepEqual(await collect(readSnapshot(access, [address], snapshot)), BLOCKS);
   });
 
-  test('S09: a scribe whose label is damaged writes the object anew', async (context) => {
-    const { nodes, storeProven, restart, whole } = await startScribes(context);
-    const { digest } = await storeProven(50);
+  test('S09: a scribe mends a damaged label while it runs', async (context) => {
+    const { rig, storeProven, whole } = await startScribes(context);
+    const snapshot = await storeProven(50);
     await whole(50);
-    await restart([0], (directory) => damage(directory, Buffer.from(digest, 'hex')));
-    assert.equal(nodes[0]?.status().objects.damaged.length, 1);
-    await whole(50);
+    const path = join(rig.pathOf('s0'), 'blobs', `${idOf(descriptorOf(snapshot))}.label`);
+    const sound = readFileSync(path);
+    writeFileSync(path, Buffer.from(sound).fill(0xff, 40, 50));
+    await until('the repair', () => readFileSync(path).equals(sound) || undefined);
   });
 
   test('S09: a block that is lost everywhere shows in the status, until the snapshot is stored again', async (context) => {
@@ -115,12 +119,9 @@ describe('objects on scribes', { concurrency: true }, () => {
     const snapshot = await storeProven(50);
     await whole(50);
     await restart(ALL, (directory) => damage(directory, BLOCKS[5]!));
-    await until('the reason', () => nodes[0]?.status().objects.lastError?.match(/block 5 /) ?? undefined);
+    await until('the reason', () => nodes[0]?.status().objects.lastError?.match(/is damaged/) ?? undefined);
     const status = nodes[0]!.status();
-    assert.deepEqual(
-      [status.snapshot, status.objects.damaged.map(({ index, blocks }) => [index, blocks])],
-      [null, [[50, 1]]],
-    );
+    assert.deepEqual([status.snapshot, status.objects.damaged.map(({ index }) => index)], [null, [50]]);
     await assert.rejects(collect(readSnapshot(access, addresses, snapshot)), { code: 'CORRUPT' });
     await store(50);
     await whole(50);
@@ -128,12 +129,14 @@ describe('objects on scribes', { concurrency: true }, () => {
 
   test('an upload ends with its link, and takes its blocks only in order', async (context) => {
     const { access, addresses } = await startScribes(context);
-    const first = { kind: 'writeBlock', block: 0, bytes: BLOCKS[0]! } as const;
+    const first = { kind: 'writeBlob', upload: 1, block: 0, piece: [...encodePieces([BLOCKS[0]!])][0]! } as const;
     // A scribe takes 8 at once, so the later ones are only taken because the earlier ones were dropped.
     for (let count = 0; count < 20; count++) {
       const link = new Peer(access, addresses[0]!);
+      await link.call({ kind: 'beginBlob', upload: 1, blob: { kind: 'bundle' } });
+      await assert.rejects(link.call({ ...first, piece: first.piece.with(9, 0) }), { code: 'CORRUPT' });
       await link.call(first);
-      await assert.rejects(link.call({ ...first, block: 2 }), { code: 'SNAPSHOT_REFUSED' });
+      if (count === 0) await assert.rejects(link.call({ ...first, block: 2 }), { code: 'CORRUPT' });
       link.close();
     }
   });
@@ -157,8 +160,8 @@ test('a new scribe has the bundles by the time the only other one may go', async
 
 // One scribe of three is gone, and another cannot read who the members are. No leader can be elected without its vote.
 
-/** A proven snapshot has its manifest in two labels, each written twice. */
-const LABELS = 4;
+/** The label of a snapshot has its manifest twice. */
+const LABELS = 2;
 const CALL_OPTIONS = { deadlineMillis: 60_000 };
 
 describe('a scribe that has lost its configuration', { concurrency: true }, () => {

@@ -4,7 +4,16 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
@@ -13,28 +22,31 @@ import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { Quorums } from '../../../src/index.ts';
 import { awaitPassedOn, openPackStore } from '../../../src/net/rpc/packs.ts';
 import { ask, withPeers } from '../../../src/net/rpc/peers.ts';
+import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { TicketKeys } from '../../../src/node/scribe/packs/ticket-keys.ts';
+import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
 import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { readSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
-import { verifyPacks } from '../../../src/ops/operator/offline/offline-packs.ts';
+import { verifyBlobs } from '../../../src/ops/operator/offline/offline-packs.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
-import { packFileName } from '../../../src/storage/packs/pack-files.ts';
+import type { PackRange, PackStore, ServiceFactory } from '../../../src/service.ts';
+import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { PACK_BLOCK_BYTES } from '../../../src/wire/pack.ts';
+import { BLOB_BLOCK_BYTES, blocksIn, checked, pieceIn } from '../../../src/wire/blob.ts';
+import { NO_CATALOG } from '../../../src/wire/pack.ts';
 import { PackPlan } from '../../../src/wire/pack-plan.ts';
-import { checkedBytesOf, macOf, type PackRange, RANGES, slotsOf, TICKET } from '../../../src/wire/ticket.ts';
+import { macOf, RANGES, TICKET } from '../../../src/wire/ticket.ts';
 import { createRig } from '../../harness/cluster.ts';
 
 /** All clusters share one event loop, whose delays must not cost a leader its place. */
 const TIMING = { electionTimeoutMillis: 5000 };
 /** More than one piece, and no whole number of blocks. */
 const LARGE = randomBytes(2_500_000);
-const SMALL = randomBytes(5 * PACK_BLOCK_BYTES + 1);
+const SMALL = randomBytes(5 * BLOB_BLOCK_BYTES + 1);
 /** It knows nothing of packs, so the catalogs are the test's. */
 const MACHINE = `export default () => ({
   apply: () => new Uint8Array(0), read: () => new Uint8Array(0), snapshot: () => [new Uint8Array(1)], restore: (pieces) => void [...pieces],
@@ -50,22 +62,36 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   for (const number of all) await start(number);
   const on = (numbers: readonly number[], id = cluster.clusterId) => {
     const members = { scribes: numbers.map((number) => nodes[number]!.address), quorum: Math.min(2, numbers.length) };
-    const store = openPackStore({ clusterId: id }, () => members);
+    const store = openPackStore(
+      { clusterId: id },
+      () => members,
+      () => assert.fail('only a leader has a plan logged'),
+    );
     context.after(() => store.close());
     return store;
   };
   const contacts = { ...rig.contacts, workers: [] };
+  let own: PackStore;
+  const owner: ServiceFactory = ({ openPacks }) => {
+    own = openPacks();
+    return { livePacks: async () => NO_CATALOG, stop: own.close };
+  };
+  const assemble: PackStore['assemble'] = (id, plans) => own.assemble(id, plans);
   const startWorker = async (): Promise<Client> => {
     writeFileSync(pathOf('machine.mjs'), MACHINE);
-    const worker = await rig.startWorker('w', { ...TIMING, machine: { module: pathToFileURL(pathOf('machine.mjs')) } });
+    const worker = await rig.startWorker('w', {
+      ...TIMING,
+      services: { owner },
+      machine: { module: pathToFileURL(pathOf('machine.mjs')) },
+    });
     const client = await Client.connect({ workers: [worker.address] });
     context.after(() => client.close());
     return client;
   };
-  const fileOf = (number: number, id: number) => join(pathOf(`s${number}`), 'packs', packFileName(id));
+  const fileOf = (number: number, id: number) => join(pathOf(`s${number}`), 'blobs', blobFileName(id));
   const flip = (number: number, id: number, block: number): void => {
     const bytes = readFileSync(fileOf(number, id));
-    bytes[block * PACK_BLOCK_BYTES]! ^= 1;
+    bytes[block * BLOB_BLOCK_BYTES]! ^= 1;
     writeFileSync(fileOf(number, id), bytes);
   };
   const shows = (expected: Partial<PacksStatus>, numbers = all) =>
@@ -83,8 +109,26 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     context.after(() => relay.close());
     await rig.startScribe(number, { ...TIMING, port, advertise: address });
   };
-  return { cluster, contacts, nodes, all, rig, pathOf, fileOf, start, startWorker, on, flip, shows, slowDown };
+  return {
+    assemble,
+    cluster,
+    contacts,
+    nodes,
+    all,
+    rig,
+    pathOf,
+    fileOf,
+    start,
+    startWorker,
+    on,
+    flip,
+    shows,
+    slowDown,
+  };
 }
+
+/** No file can take the name of pack 1 in this scribe's directory. */
+const keepOut = (directory: string) => mkdirSync(join(directory, 'blobs', blobFileName(1)), { recursive: true });
 
 const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
 
@@ -94,19 +138,19 @@ describe('packs on scribes', { concurrency: true }, () => {
     await nodes[0]!.stop();
     const store = on(all);
     await store.write(7, [LARGE.subarray(0, 3), new Uint8Array(0), LARGE.subarray(3)]);
-    const ranges = [0, 1, PACK_BLOCK_BYTES - 1, PACK_BLOCK_BYTES, 2 ** 21, LARGE.length - 1].flatMap((start) =>
-      [1, PACK_BLOCK_BYTES + 1, LARGE.length].map((length) => [start, Math.min(LARGE.length, start + length)] as const),
+    const ranges = [0, 1, BLOB_BLOCK_BYTES - 1, BLOB_BLOCK_BYTES, 2 ** 21, LARGE.length - 1].flatMap((start) =>
+      [1, BLOB_BLOCK_BYTES + 1, LARGE.length].map((length) => [start, Math.min(LARGE.length, start + length)] as const),
     );
     const reads = [...ranges, ...ranges, ...ranges]; // more than a link takes at once
     await Promise.all(
       reads.map(async ([from, to]) => same(await store.read(7, from, to - from), LARGE.subarray(from, to))),
     );
-    await assert.rejects(store.read(7, LARGE.length - 1, 2), { code: 'CORRUPT' });
     await assert.rejects(store.read(8, 0, 1), { code: 'UNREACHABLE' }); // the one that is down may have it
     await assert.rejects(on([0, 1]).write(7, [LARGE]), { code: 'UNREACHABLE' });
     await start(0);
-    await shows({ held: 1, bytes: LARGE.length, missing: 0, damaged: 0 });
+    await shows({ held: 1, bytes: blocksIn(LARGE.length) * BLOB_BLOCK_BYTES, missing: 0, damaged: 0 });
     same(await on([0]).read(7, 0, LARGE.length), LARGE);
+    await assert.rejects(store.read(7, LARGE.length, BLOB_BLOCK_BYTES), { code: 'CORRUPT' });
     await assert.rejects(store.read(8, 0, 1), { code: 'RANGE_GONE' });
   });
 
@@ -129,10 +173,10 @@ describe('packs on scribes', { concurrency: true }, () => {
     rmSync(fileOf(0, 2));
     writeFileSync(fileOf(0, 3), readFileSync(fileOf(0, 4)));
     writeFileSync(`${fileOf(0, 5)}.0.unfinished`, SMALL);
-    assert.deepEqual(await verifyPacks(pathOf('s0'), cluster.clusterId), { held: 3, damaged: [1, 3] });
+    assert.deepEqual(await verifyBlobs(pathOf('s0'), cluster.clusterId), { held: 3, damaged: [1, 3] });
     await start(0);
     await shows({ held: 4, repaired: 2, damaged: 0 }, [0]);
-    assert.deepEqual(readdirSync(pathOf('s0/packs')).sort(), [1, 2, 3, 4].map(packFileName));
+    assert.deepEqual(readdirSync(pathOf('s0/blobs')).sort(), [...[1, 2, 3, 4].map(blobFileName), 'RESERVE']);
     for (const id of [1, 2, 3]) same(readFileSync(fileOf(0, id)), readFileSync(fileOf(1, id)));
   });
 
@@ -143,9 +187,9 @@ describe('packs on scribes', { concurrency: true }, () => {
     await shows({ held: 3 });
     const { index } = await client.propose(Buffer.from('x'));
     await client.propose(Buffer.from('x'));
-    await on([1]).retain({ index, through: 2, live: [2, 9] });
+    await on([1]).retain({ open: [], index, through: 2, live: [2, 9] });
     await shows({ held: 2, missing: 1, lastError: 'no other scribe that answers has pack 9' });
-    await on(all).retain({ index: index - 1, through: 3, live: [] });
+    await on(all).retain({ open: [], index: index - 1, through: 3, live: [] });
     for (const id of [2, 3]) same(await on(all).read(id, 0, SMALL.length), SMALL);
     await assert.rejects(on(all).read(1, 0, 1), { code: 'RANGE_GONE' });
   });
@@ -157,7 +201,7 @@ describe('packs on scribes', { concurrency: true }, () => {
     for (const id of [1, 2, 3]) await store.write(id, [id === 2 ? LARGE : SMALL]);
     const old = await takeSnapshot(contacts);
     const retain = async (live: number[]) => {
-      await store.retain({ index: (await client.propose(Buffer.from('x'))).index, through: 3, live });
+      await store.retain({ open: [], index: (await client.propose(Buffer.from('x'))).index, through: 3, live });
       await client.propose(Buffer.from('x'));
     };
     await retain([2, 3]);
@@ -190,9 +234,9 @@ describe('packs on scribes', { concurrency: true }, () => {
     const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
     await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
     assert.deepEqual([fresh.status().packs.held, fresh.status().packs.damaged], [4, 1]);
-    const rest = SMALL.subarray(2 * PACK_BLOCK_BYTES);
-    same(await on([1]).read(4, 2 * PACK_BLOCK_BYTES, rest.length), rest);
-    await assert.rejects(on([1]).read(4, PACK_BLOCK_BYTES, 1), { code: 'CORRUPT' });
+    const rest = SMALL.subarray(2 * BLOB_BLOCK_BYTES);
+    same(await on([1]).read(4, 2 * BLOB_BLOCK_BYTES, rest.length), rest);
+    await assert.rejects(on([1]).read(4, BLOB_BLOCK_BYTES, 1), { code: 'CORRUPT' });
   });
 
   test('a new scribe waits for the list of a slow one, if that alone is a quorum', async (context) => {
@@ -200,7 +244,7 @@ describe('packs on scribes', { concurrency: true }, () => {
       commit: 1,
       vote: 2,
     });
-    writeFileSync(pathOf('s0/packs'), ''); // no folder can be made there
+    keepOut(pathOf('s0'));
     await on([1]).write(1, [SMALL]);
     await slowDown(1);
     await formatNonVoter(cluster, 's2', pathOf('s2'), FORMAT);
@@ -212,7 +256,7 @@ describe('packs on scribes', { concurrency: true }, () => {
 
   test('a dead scribe is not removed while a pack is short on the others', async (context) => {
     const { contacts, on, pathOf, nodes } = await startScribes(context);
-    writeFileSync(pathOf('s0/packs'), '');
+    keepOut(pathOf('s0'));
     await on([1, 2]).write(1, [SMALL]);
     await nodes[2]!.stop();
     const staying = { scribes: contacts.scribes.slice(0, 2), quorum: 2 };
@@ -221,14 +265,14 @@ describe('packs on scribes', { concurrency: true }, () => {
 
   test('a scribe is not removed while it has the only copy, however late it says so', async (context) => {
     const { on, startWorker, pathOf, nodes, slowDown } = await startScribes(context, 2);
-    writeFileSync(pathOf('s0/packs'), '');
+    keepOut(pathOf('s0'));
     await on([1]).write(1, [SMALL]);
     await slowDown(1);
     const client = await startWorker();
     const remove = () => client.changeMembers({ kind: 'remove', scribeId: 's1' }, { deadlineMillis: 60_000 });
     await assert.rejects(remove(), { code: 'CHANGE_REFUSED', message: /1 packs/ });
-    rmSync(pathOf('s0/packs'));
-    await on([0]).retain({ index: 1, through: 1, live: [1] });
+    rmSync(join(pathOf('s0'), 'blobs', blobFileName(1)), { recursive: true });
+    await on([0]).retain({ open: [], index: 1, through: 1, live: [1] });
     await until('the copy', () => nodes[0]!.status().packs.held === 1 || undefined);
     await remove();
   });
@@ -248,7 +292,7 @@ describe('packs on scribes', { concurrency: true }, () => {
   });
 });
 
-/** Scribes with the packs 1 (LARGE) and 2 (SMALL), and a client that needs no worker. */
+/** Scribes with the packs 1 (LARGE) and 2 (SMALL), and a client. */
 async function startReader(context: TestContext) {
   const scribes = await startScribes(context);
   const { all, on, shows } = scribes;
@@ -256,8 +300,7 @@ async function startReader(context: TestContext) {
   await store.write(1, [LARGE]);
   await store.write(2, [SMALL]);
   await shows({ held: 2 });
-  const client = await Client.connect({ workers: [await scribes.rig.addressOf('nobody')] });
-  context.after(() => client.close());
+  const client = await scribes.startWorker();
   const ticketFor = async (ranges: readonly PackRange[], from = store) => (await from.ticketFor(ranges))!;
   const read = (ticket: Uint8Array) => client.readRanges(ticket, { deadlineMillis: 60_000 });
   // On a busy machine, a link takes longer than a read waits for it.
@@ -278,8 +321,8 @@ describe('tickets', { concurrency: true }, () => {
         { pack: 1, offset, length: 1 + (offset % 900_000) },
         ALL_OF_SMALL,
         { pack: 1, offset: LARGE.length - 1, length: 1 },
-        { pack: 2, offset: PACK_BLOCK_BYTES - 1, length: 2 },
-        { pack: 2, offset: PACK_BLOCK_BYTES, length: PACK_BLOCK_BYTES },
+        { pack: 2, offset: BLOB_BLOCK_BYTES - 1, length: 2 },
+        { pack: 2, offset: BLOB_BLOCK_BYTES, length: BLOB_BLOCK_BYTES },
       ];
       const found = await read(await ticketFor(ranges));
       for (const [position, { pack, offset, length }] of ranges.entries())
@@ -303,7 +346,7 @@ describe('tickets', { concurrency: true }, () => {
     const call = { kind: 'readRanges', ranges: [range], mac: scribes[0]!.mac } as const;
     const askAt = (number: number) =>
       withPeers(contacts, [nodes[number]!.address], undefined, ([scribe]) => scribe!.call(call));
-    assert.equal((await askAt(0)).kind, 'packRanges');
+    assert.equal((await askAt(0)).kind, 'blobPiece');
     await assert.rejects(askAt(1), { code: 'FORBIDDEN' });
     await nodes[0]!.stop();
     await start(0);
@@ -314,7 +357,7 @@ describe('tickets', { concurrency: true }, () => {
     const { store, ticketFor, read, nodes } = await startReader(context);
     for (const ranges of [[], [{ pack: 1, offset: 0, length: 0 }], [{ pack: 1, offset: 1, length: 3 * 2 ** 20 }]])
       await assert.rejects(store.ticketFor(ranges), { code: 'TOO_LARGE' });
-    await assert.rejects(read(await ticketFor([{ ...ALL_OF_SMALL, offset: 1 }])), { code: 'CORRUPT' });
+    await assert.rejects(read(await ticketFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
     await assert.rejects(read(await ticketFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, pack: 3 }])), { code: 'RANGE_GONE' });
     await assert.rejects(read(Buffer.from('no ticket')), { code: 'BAD_FRAME' });
     for (const node of nodes) assert.equal(node.status().packs.damaged + node.status().packs.repaired, 0);
@@ -338,20 +381,17 @@ describe('tickets', { concurrency: true }, () => {
     const ranges = [ALL_OF_SMALL];
     await read(await ticketFor([{ ...ALL_OF_SMALL, pack: 1 }], on([0])));
     const { address, mac } = TICKET.decode(await ticketFor(ranges, on([0]))).scribes[0]!;
-    const { bytes } = await withPeers(contacts, [address], undefined, ([scribe]) =>
-      ask(scribe!, { kind: 'readRanges', ranges, mac }, 'packRanges'),
+    const { piece } = await withPeers(contacts, [address], undefined, ([scribe]) =>
+      ask(scribe!, { kind: 'readRanges', ranges, mac }, 'blobPiece'),
     );
-    const slot = slotsOf(ranges, bytes)[0]!;
-    same(slot.blocks, Buffer.concat([SMALL], 6 * PACK_BLOCK_BYTES));
-    for (const part of [slot.blocks, slot.blocks.subarray(SMALL.length - 1), slot.size.subarray(1), slot.sums]) {
+    const { data, sums } = pieceIn(piece, 6);
+    same(data, Buffer.concat([SMALL], 6 * BLOB_BLOCK_BYTES));
+    for (const part of [data, data.subarray(SMALL.length - 1), sums]) {
       part[0]! ^= 1;
-      assert.throws(() => checkedBytesOf(contacts.clusterId, slot), { code: 'CORRUPT' });
+      assert.throws(() => checked({ data, sums }, 'it'), { code: 'CORRUPT' });
       part[0]! ^= 1;
     }
-    assert.throws(() => checkedBytesOf(contacts.clusterId, { ...slot, range: { ...ALL_OF_SMALL, pack: 1 } }), {
-      code: 'CORRUPT',
-    });
-    assert.throws(() => slotsOf(ranges, bytes.subarray(1)), { code: 'CORRUPT' });
+    assert.throws(() => pieceIn(piece, 5), { code: 'CORRUPT' });
   });
 
   test('a client that reaches no scribe waits for a link only once', async (context) => {
@@ -359,10 +399,12 @@ describe('tickets', { concurrency: true }, () => {
     await once(silent, 'listening');
     context.after(() => void silent.close());
     const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
-    await using client = await Client.connect({ workers: [address] });
-    const ticket = TICKET.encode({ ranges: [ALL_OF_SMALL], scribes: [{ address, mac: new Uint8Array(32) }] });
-    await assert.rejects(client.readRanges(ticket, { deadlineMillis: 60_000 }), { code: 'UNREACHABLE' });
-    await assert.rejects(Promise.race([client.readRanges(ticket), new Promise(setImmediate)]), { code: 'UNREACHABLE' });
+    const reader = new TicketReader({ clusterId: 'c1'.repeat(16) });
+    context.after(() => reader.close());
+    const read = () =>
+      reader.read({ ranges: [ALL_OF_SMALL], scribes: [{ address, mac: new Uint8Array(32) }] }, () => true);
+    await assert.rejects(read(), { code: 'UNREACHABLE' });
+    await assert.rejects(Promise.race([read(), new Promise(setImmediate)]), { code: 'UNREACHABLE' });
   });
 
   test('a read that misses its deadline ends the link, so that no late answer takes the bandwidth', async (context) => {
@@ -383,7 +425,7 @@ describe('tickets', { concurrency: true }, () => {
     await until('a link', () => read(ticket).catch(() => undefined));
     toScribe.unpipe();
     await assert.rejects(client.readRanges(ticket, { deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
-    await assert.rejects(read(ticket), { code: 'UNREACHABLE' });
+    await assert.rejects(read(ticket), { code: 'FORBIDDEN' }); // of the worker, which dials only its own scribes
   });
 
   test('a key is accepted for 30 to 60 s after it was given out', () => {
@@ -416,12 +458,11 @@ const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8
   });
 
 describe('packs that scribes assemble', { concurrency: true }, () => {
-  test('have the bytes of commands and packs in any order, and a scribe that was down fetches them', async (context) => {
-    const { all, on, nodes, start, startWorker, shows } = await startScribes(context);
+  test('have the bytes of commands and packs in any order, and a scribe that was down follows their plan later', async (context) => {
+    const { all, on, nodes, start, startWorker, shows, assemble, fileOf } = await startScribes(context);
     const client = await startWorker();
     const commands = [1, 300, 2 ** 20, 70_000, 2 ** 20, 2 ** 20, 9].map((length) => randomBytes(length));
     const applied = await Promise.all(commands.map((command) => client.propose(command, { deadlineMillis: 60_000 })));
-    await client.propose(Buffer.from('tells the scribes what is committed'), { deadlineMillis: 60_000 });
     await on(all).write(1, [LARGE]);
     await shows({ held: 1 });
     await nodes[0]!.stop();
@@ -436,22 +477,25 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
       );
       expected.push(part, LARGE.subarray(range.offset, range.offset + range.length), SMALL);
     }
-    await on(all).assemble(2, plans);
+    await assemble(2, plans);
+    await Promise.all([nodes[2]!.stop(), rmSync(fileOf(1, 2))]); // there is no copy to fetch
     await start(0);
-    await shows({ held: 2 });
+    await shows({ held: 2 }, [0]);
+    await start(2);
     const whole = Buffer.concat(expected);
-    for (const number of all) same(await on([number]).read(2, 0, whole.length), whole);
+    for (const number of [0, 2]) same(await on([number]).read(2, 0, whole.length), whole);
   });
 
   test('fail without waiting for a scribe that hangs, if the others would take the bytes', async (context) => {
-    const { all, on, shows, fileOf, nodes } = await startScribes(context);
+    const { all, on, shows, fileOf, nodes, assemble, startWorker } = await startScribes(context);
+    await (await startWorker()).ready({ deadlineMillis: 60_000 });
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
     for (const number of [1, 2]) rmSync(fileOf(number, 1));
     execFileSync('mkfifo', [fileOf(2, 1)]); // to open it blocks until somebody writes
-    const error = await on(all)
-      .assemble(2, [planOf((plan) => plan.fromPack({ pack: 1, offset: 0, length: 9 }))])
-      .catch((it) => it);
+    const error = await assemble(2, [planOf((plan) => plan.fromPack({ pack: 1, offset: 0, length: 9 }))]).catch(
+      (it) => it,
+    );
     const writer = openSync(fileOf(2, 1), 'r+');
     rmSync(fileOf(2, 1));
     closeSync(writer);
@@ -459,11 +503,10 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
   });
 
   test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {
-    const { on, startWorker, flip, pathOf } = await startScribes(context, 1);
+    const { on, startWorker, flip, pathOf, assemble } = await startScribes(context, 1);
     const [store, client] = [on([0]), await startWorker()];
     const { index } = await client.propose(SMALL, { deadlineMillis: 60_000 });
     await client.propose(LARGE.subarray(0, SMALL.length), { deadlineMillis: 60_000 });
-    await client.propose(Buffer.from('tells the scribes what is committed'), { deadlineMillis: 60_000 });
     await store.write(1, [SMALL]);
     flip(0, 1, 2);
     const front = SMALL.subarray(0, 100);
@@ -476,11 +519,11 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
         fromCommand(index + 1, 0, front),
         fromCommand(1, 0, front),
         fromCommand(index, SMALL.length - 99, front),
-        fromPack(1, SMALL.length, 1),
-        fromPack(1, 2 * PACK_BLOCK_BYTES + 5, 1),
+        fromPack(1, SMALL.length, BLOB_BLOCK_BYTES),
+        fromCommand(index + 1000, 0, front),
+        fromPack(1, 2 * BLOB_BLOCK_BYTES + 5, 1),
       ],
       RANGE_GONE: [fromCommand(0, 0, front), fromPack(9, 0, 1)],
-      BEYOND_TAIL: [fromCommand(index + 1000, 0, front)],
       BAD_FRAME: [
         unchecked,
         Buffer.concat([unchecked, fromCommand(index, 0, front)]),
@@ -494,12 +537,12 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
       TOO_LARGE: [Buffer.alloc(8 * 2 ** 20)],
     };
     for (const [code, plans] of Object.entries(wrong))
-      for (const plan of plans) await assert.rejects(store.assemble(2, [plan]), { code, outcome: 'not-executed' });
+      for (const plan of plans) await assert.rejects(assemble(2, [plan]), { code, outcome: 'not-executed' });
     assert.deepEqual(
-      readdirSync(pathOf('s0/packs')).filter((name) => name.startsWith(packFileName(2))),
+      readdirSync(pathOf('s0/blobs')).filter((name) => name.startsWith(blobFileName(2))),
       [],
     );
-    await store.assemble(3, [fromCommand(index, 0, front)]);
+    await assemble(3, [fromCommand(index, 0, front)]);
     same(await store.read(3, 0, 100), front);
   });
 });

@@ -13,6 +13,7 @@ import { REQUESTS } from '../../wire/samples.ts';
 
 /** Each test replaces what it asks for. */
 const UNASKED: ClientBackend = {
+  readTicket: () => assert.fail('no ticket is passed'),
   leaderAddress: () => null,
   status: () => ({}),
   watchWorkers: () => () => {},
@@ -101,8 +102,8 @@ describe('the client desk', () => {
     const replies: ClientReply[] = [];
     const link = linkOf((frame) => replies.push(decodeReply(frame)) > 0);
     const desk = openClientConnection(link, UNASKED);
-    const { writeBlock, completeObject, listObjects, readBlock } = REQUESTS;
-    for (const request of [writeBlock, completeObject, listObjects, readBlock]) {
+    const { writeBlob, completeBlob, listObjects, readBlob } = REQUESTS;
+    for (const request of [writeBlob, completeBlob, listObjects, readBlob]) {
       desk.message(encodeRequest(request));
       const reply = replies.pop();
       assert.ok(reply?.kind === 'failure' && reply.request === request.request);

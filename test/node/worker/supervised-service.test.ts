@@ -172,6 +172,7 @@ test('commands that are held go on in their order, or are refused as not execute
     clock,
     outcomes: new Outcomes(),
     admit: () => (admitted < allowed ? null : 'full'),
+    isFullFor: () => false,
     propose: (proposal) => proposal.settle({ kind: 'applied', firstIndex: ++admitted, results: BYTE }),
   });
   const propose = (name: string, timeoutMillis = 900, bytes = 60): void =>
@@ -201,4 +202,34 @@ test('commands that are held go on in their order, or are refused as not execute
   assert.deepEqual(events, ['large not-executed'], 'each counts for more than its bytes');
   clock.advance(60_000);
   assert.equal(events.length, 101);
+});
+
+test('commands wait behind a body until the scribes say that it does not fit', () => {
+  const events: string[] = [];
+  let isFull = false;
+  const admission = new Admission({
+    clock: new ManualClock(),
+    outcomes: new Outcomes(),
+    admit: (_bytes, bodyBytes) => (bodyBytes > 0 ? 'no room' : null),
+    isFullFor: () => isFull,
+    propose: (proposal) => proposal.settle({ kind: 'applied', firstIndex: 1, results: BYTE }),
+  });
+  const proposeBoth = (): void => {
+    for (const body of [{ length: 1, pieces: [] }, undefined])
+      admission.propose({
+        count: 0,
+        bytes: 60,
+        body,
+        evenIfFull: false,
+        timeoutMillis: 900,
+        write() {},
+        settle: ({ kind }) => events.push(kind),
+      });
+  };
+  proposeBoth();
+  assert.equal(events.length, 0);
+  isFull = true;
+  admission.resume();
+  proposeBoth();
+  assert.deepEqual(events, ['failed', 'applied', 'failed', 'applied']);
 });

@@ -85,7 +85,7 @@ test('P39: an archive waits for the last older server, and then older servers ar
   const setArchive = (): Promise<void> => client.changeMembers({ kind: 'archive', archive }, TIMEOUT);
   const isRefused = (message: RegExp) =>
     assert.rejects(setArchive(), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
-  await isRefused(/scribe s1 speaks 16, worker w2 speaks 16/);
+  await isRefused(/scribe s1 speaks 18, worker w2 speaks 18/);
   const toOlder = await connectTo(contacts.scribes[1]!, contacts);
   const report = { ...archive, index: 1 };
   await assert.rejects(
@@ -96,7 +96,7 @@ test('P39: an archive waits for the last older server, and then older servers ar
   await rig.scribes[1]!.stop();
   await worker('w2').stop();
   await until('w2 to be missed', () => worker('w1').status().workers.length === 0 || undefined);
-  await isRefused(/scribe s1 at \S+ does not answer, worker w2 spoke 16 and is absent/);
+  await isRefused(/scribe s1 at \S+ does not answer, worker w2 spoke 18 and is absent/);
   await start('s1', 'newer');
   await start('w2', 'newer');
   await worker('w2').ready(TIMEOUT);
@@ -118,7 +118,7 @@ test('P39: an archive waits for the last older server, and then older servers ar
         .status()
         .links?.wanted.find((it) => it.address === contacts.scribes[0])?.failure ?? undefined,
   );
-  assert.match(failure, /^WRONG_PROTOCOL.*this cluster uses protocol 17, you speak only 16/);
+  assert.match(failure, /^WRONG_PROTOCOL.*this cluster uses protocol 19, you speak only 18/);
 
   older.ids.add('client').add(LOG_READER);
   await using oldClient = await Client.connect({ workers: [worker('w1').address], responseTimeoutMillis: 60_000 });

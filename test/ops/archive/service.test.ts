@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
-import { WaitingCatalogs } from '../../../src/node/scribe/packs/keeper.ts';
+import { WaitingCatalogs } from '../../../src/node/scribe/blobs/pack-keeper.ts';
 import { PackTable } from '../../../src/ops/archive/service/prerequisites.ts';
 import { Tail } from '../../../src/ops/archive/service/tail.ts';
 import { encodeBatch } from '../../../src/wire/batch/batch.ts';
@@ -50,19 +50,34 @@ test('a full tail forgets, and another history is refused', () => {
 
 test('a pack is named wherever it may have been committed or needed, also if no catalog ever showed it', () => {
   const table = new PackTable();
-  table.learn({ index: 30, through: 20, live: [20] }, [10, 20, 28]);
-  assert.deepEqual([table.committedIn(1, 9), table.committedIn(11, 19), table.committedIn(25, 30)], [[], [10], [20]]);
-  table.learn({ index: 50, through: 28, live: [28] }, [10, 20, 28]);
-  assert.deepEqual([table.committedIn(29, 40), table.committedIn(51, 60)], [[28], []]);
+  table.learn({ index: 30, through: 20, live: [20], open: [] }, [10, 20, 28]);
+  assert.deepEqual(
+    [table.committedIn(1, 9), table.committedIn(11, 19), table.committedIn(25, 30)],
+    [[], [10], [10, 20]],
+  );
+  table.learn({ index: 50, through: 28, live: [28], open: [] }, [10, 20, 28]);
+  assert.deepEqual([table.committedIn(29, 40), table.committedIn(51, 60)], [[10, 20, 28], []]);
   assert.deepEqual([table.liveAt(15), table.liveAt(40), table.liveAt(50)], [[10], [20, 28], [28]]);
   assert.deepEqual(table.forgetBefore(40), [10]);
+});
+
+test('a pack is named only once it is closed, and not by entries that are too late to commit it', () => {
+  const table = new PackTable();
+  const ids = Array.from({ length: 40 }, (_, at) => 10 + at);
+  table.learn({ index: 60, through: 49, live: ids, open: [48] }, ids);
+  assert.deepEqual([table.committedIn(45, 45)[0], table.committedIn(1, 60).includes(48)], [13, false]);
+  assert.deepEqual([table.isOpenAt(47), table.isOpenAt(48)], [false, true]);
+  const closed = { index: 70, through: 49, live: [], open: [] };
+  assert.ok(table.hasUnnoted(closed));
+  table.learn(closed, ids);
+  assert.deepEqual([table.committedIn(61, 70), table.liveAt(65), table.hasUnnoted(closed)], [[48], ids, false]);
 });
 
 test('a scribe deletes by a catalog once the archive has reached it, or when it must', () => {
   const waiting = new WaitingCatalogs();
   const calm = { maxUnarchivedBytes: 100, deadBytes: 100, isShortOfSpace: false };
   const dueAt = (archived: number, more = {}) => waiting.takeDue({ ...calm, archived, ...more })?.index;
-  const add = (index: number) => waiting.add({ index, through: index, live: [] });
+  const add = (index: number) => waiting.add({ index, through: index, live: [], open: [] });
   assert.deepEqual([10, 20, 30, 25].map(add), [true, true, true, false]);
   assert.deepEqual([dueAt(9), dueAt(29), dueAt(29), dueAt(30), dueAt(30)], [undefined, 10, undefined, 30, undefined]);
   add(40);

@@ -32,6 +32,7 @@ const HOST: HostStatus = {
   kernel: '6.1',
   version: '1.2.0',
   node: '20.19.0',
+  protocol: 18,
   wallMillis: NOW,
   descriptors: { open: 40, limit: 65_536 },
   certificate: { startsMillis: NOW - 45 * DAY_MILLIS, endsMillis: NOW + 45 * DAY_MILLIS },
@@ -241,10 +242,10 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ['an old version', { w2: host({ version: '1.1.9' }) }, 'old-version', 'worker w2', /1\.1\.9, not 1\.2\.0/],
   [
     'an upgrade that is half done',
-    { w2: host({ protocol: 17 }) },
+    { w2: host({ protocol: 19 }) },
     'mixed-protocols',
     'the cluster',
-    /a 16, b 16, c 16, w1 16.*back to protocol 16 is possible/,
+    /a 18, b 18, c 18, w1 18.*back to protocol 18 is possible/,
   ],
   ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but looked for at b:1/],
   [
@@ -432,7 +433,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     { b: objects({ damaged: [SNAPSHOT] }) },
     'damaged-object',
     'scribe b',
-    /1 block of the snapshot at entry 4/,
+    /cannot read the snapshot at entry 4/,
   ],
   [
     'a missing bundle',

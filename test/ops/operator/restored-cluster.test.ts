@@ -16,7 +16,7 @@ import { readSnapshotFile, writeSnapshotFile } from '../../../src/ops/operator/f
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
-import { checkPiece, piecesOf } from '../../../src/wire/pack.ts';
+import { piecesOf } from '../../../src/wire/blob.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { bitFlips, prefixes } from '../../wire/frames.ts';
@@ -42,7 +42,8 @@ test('the first log entry lies far beyond those of the old cluster, and names th
     const [stored] = snapshots;
     const configuration = { id, configuration: { scribes: cluster.scribes } };
     const timestampMillis = cluster.createdMillis;
-    assert.deepEqual(stored?.snapshot, { ...backup.snapshot, id, timestampMillis, configuration });
+    const inOneBlock = sourceOf({}, [Buffer.concat(BLOCKS)]);
+    assert.deepEqual(stored?.snapshot, { ...inOneBlock.snapshot, id, timestampMillis, configuration });
     assert.deepEqual(await allOf(stored!), Buffer.concat(BLOCKS));
   });
 });
@@ -74,7 +75,7 @@ test('no scribe begins without the snapshot, or with another one', async () => {
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
 const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v2.hex');
-const GOLDEN_WITH_PACKS = GOLDEN.replace('-v2.hex', '-v3.hex');
+const GOLDEN_WITH_PACKS = GOLDEN.replace('-v2.hex', '-v4.hex');
 const golden = (path = GOLDEN): Buffer => Buffer.from(readFileSync(path, 'ascii').replaceAll(/\s/g, ''), 'hex');
 
 test('a snapshot is written and read as committed, and never over a file', async () => {
@@ -90,15 +91,12 @@ test('a snapshot is written and read as committed, and never over a file', async
 
 test('a snapshot with a pack is written and read as committed', async () => {
   const path = join(folder, 'with-pack');
-  const name = { clusterId: CLUSTER, id: 41 };
-  async function* pieces() {
-    for (const piece of piecesOf(name, [Buffer.from('records')])) yield checkPiece(name, piece);
-  }
-  await writeSnapshotFile(path, CLUSTER, { ...sourceOf(), packs: [{ ...name, size: 7, pieces }] });
+  const pieces = () => piecesOf(Buffer.from('records'));
+  await writeSnapshotFile(path, CLUSTER, { ...sourceOf(), packs: [{ id: 41, size: 7, pieces }] });
   assert.deepEqual(readFileSync(path), golden(GOLDEN_WITH_PACKS));
   const read = [];
   for (const pack of (await readSnapshotFile(path)).packs ?? [])
-    for await (const { data } of pack.pieces()) read.push([pack.id, String(data)]);
+    for await (const { data } of pack.pieces()) read.push([pack.id, String(data.subarray(0, 7))]);
   assert.deepEqual(read, [[41, 'records']]);
 });
 

@@ -1,6 +1,6 @@
 import { logsFigures } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
-import { idOfFile } from '../../../src/storage/packs/pack-files.ts';
+import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
 import { LogWitness } from './log-witness.ts';
@@ -107,7 +107,10 @@ export async function coldPacks(world: World): Promise<void> {
 
   await witness.deleteAll();
   await bulk.delete();
-  const held = () => cluster.scribes.flatMap((it) => [...cluster.diskOf(it).packs.files.keys()].filter(idOfFile));
+  const held = () =>
+    cluster.scribes.flatMap((it) =>
+      [...cluster.diskOf(it).blobs.files.keys()].filter((name) => typeof idOfFile(name) === 'number'),
+    );
   demand(await world.until(60_000, () => held().length === 0), 'packs-never-deleted', () => `${held()}`);
   demand(
     await world.until(10_000, async () => (await turnOff()) === null),

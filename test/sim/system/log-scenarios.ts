@@ -1,10 +1,11 @@
 /** Named logs in a simulated cluster: their records are packed, merged and trimmed while servers fail. */
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
-import { idOfFile, packFileName } from '../../../src/storage/packs/pack-files.ts';
+import { blobFileName, idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { Cluster, type Scribe } from './cluster.ts';
+import { SEGMENT_BYTES } from './edges/disk.ts';
 import { KEPT_FOR_GOOD, LogWitness } from './log-witness.ts';
-import { disturb, PROGRESS, replaceScribe, type Scene, snapshot } from './stage.ts';
+import { disturb, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
 const KIBIBYTE = 1024;
@@ -18,31 +19,31 @@ interface LogStage extends Scene {
   readonly early: readonly number[];
 }
 
-async function begin(world: World): Promise<LogStage> {
+async function begin(world: World, hasBodies = false): Promise<LogStage> {
   const random = world.random.fork();
   const packing = { packBytes: random.pick([64, 256]) * KIBIBYTE, packMillis: random.pick([500, 2000]) };
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 4));
   cluster.workerOptions = { machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } } };
   await cluster.format();
   cluster.startAll();
-  const witness = new LogWitness(cluster);
+  const witness = new LogWitness(cluster, hasBodies);
   await witness.write();
   await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
   const client = await cluster.connect('catalog');
   const catalog = async () => decodeCatalog(await client.read(encodeCatalogQuery(), { deadlineMillis: 90_000 }));
   const hasKeptRecords = (id: number): boolean =>
-    cluster.scribes.some((it) => cluster.diskOf(it).packs.files.get(packFileName(id))?.bytes.includes(KEPT_FOR_GOOD));
+    cluster.scribes.some((it) => cluster.diskOf(it).blobs.files.get(blobFileName(id))?.bytes.includes(KEPT_FOR_GOOD));
   await world.until(10_000, async () => (await catalog()).live.length > 0);
   const early = (await catalog()).live.filter(hasKeptRecords);
   return { world, random, cluster, witness, catalog, early };
 }
 
 const packsOn = (cluster: Cluster, scribe: Scribe) =>
-  [...cluster.diskOf(scribe).packs.files].filter(([name]) => idOfFile(name) !== null);
+  [...cluster.diskOf(scribe).blobs.files].filter(([name]) => typeof idOfFile(name) === 'number');
 
 /** Packs take seconds to become durable, on some disks longer than on others, and then the power fails. */
 async function cutPowerWhilePacking({ world, random, cluster }: Scene): Promise<void> {
-  const folders = cluster.scribes.map((scribe) => cluster.diskOf(scribe).packs);
+  const folders = cluster.scribes.map((scribe) => cluster.diskOf(scribe).blobs);
   for (const folder of folders) folder.syncMillis = random.pick([300, 1500, 3000]);
   await world.sleep(random.integer(1000, 4000));
   world.note('fault: power, while packs are slow');
@@ -62,7 +63,7 @@ function rotPacks({ world, random, cluster }: Scene): () => string[] {
   world.note(`fault: rot in ${corrupt.length} copies of ${keepers.size} packs`);
   return () =>
     corrupt
-      .filter(({ scribe, name, file }) => cluster.diskOf(scribe).packs.files.get(name) === file)
+      .filter(({ scribe, name, file }) => cluster.diskOf(scribe).blobs.files.get(name) === file)
       .map(({ scribe, name }) => `${scribe.name}/${name}`);
 }
 
@@ -75,8 +76,15 @@ async function judge({ world, cluster, witness, catalog, early }: LogStage): Pro
   const { packs } = await catalog();
   const isMerged = early.some((id) => !packs.some((pack) => pack.id === id));
   demand(isMerged, 'never-merged', () => `all of the packs ${early} are still in use`);
+  await demandSpaceBack(world, cluster, witness);
+}
+
+async function demandSpaceBack(world: World, cluster: Cluster, witness: LogWitness): Promise<void> {
   await witness.deleteAll();
-  const left = () => cluster.scribes.flatMap((scribe) => packsOn(cluster, scribe).map(([name]) => name));
+  const left = () =>
+    cluster.scribes.flatMap((scribe) =>
+      [...packsOn(cluster, scribe), ...cluster.diskOf(scribe).kept.files].map(([name]) => name),
+    );
   demand(await world.until(60_000, () => left().length === 0), 'packs-never-deleted', () => `${left()}`);
 }
 
@@ -106,7 +114,7 @@ export async function lostPacks(world: World): Promise<void> {
   await witness.rest();
   await witness.demandRetention();
   for (const position of cluster.scribes.keys()) await replaceScribe(stage, position, () => world.sleep(1000));
-  // A scribe reads all its packs when it starts, and otherwise only every few hours.
+  // A scribe reads all its packs when it starts.
   for (const scribe of cluster.scribes) cluster.kill(scribe);
   const stillCorrupt = rotPacks(stage);
   await witness.judge();
@@ -115,7 +123,84 @@ export async function lostPacks(world: World): Promise<void> {
   await judge(stage);
 }
 
-const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 20 * KIBIBYTE };
+const keptOn = (cluster: Cluster, scribe: Scribe) =>
+  [...cluster.diskOf(scribe).kept.files.values()].filter(({ bytes }) => bytes.length > 0);
+
+/** Large appends among small ones, while servers fail, the log is dropped, and a scribe is replaced. */
+export async function bodies(world: World): Promise<void> {
+  const stage = await begin(world, true);
+  const { cluster, random, witness } = stage;
+  for (let round = 0; round < 4; round++) {
+    if (random.chance(0.5)) void snapshot(stage);
+    await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
+    await witness.demandWrites(random.integer(100, 600) * KIBIBYTE, PROGRESS);
+  }
+  await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => cluster.kill(old));
+  await witness.judge();
+  await witness.demandRetention();
+  await demandSpaceBack(world, cluster, witness);
+}
+
+const KEPT = { records: 16, recordBytes: 200 * KIBIBYTE };
+
+/**
+ * Bodies stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the packs die and
+ * the segments are compacted, and another scribe's copies rot. In the end each scribe alone has all that is left.
+ */
+export async function keptSegments(world: World): Promise<void> {
+  const random = world.random.fork();
+  const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 3));
+  const packing = { packBytes: 32 * KIBIBYTE, packMillis: 500 }; // a pack for each record, so the leader merges none
+  cluster.workerOptions = {
+    retainLogBytes: 0,
+    machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } },
+  };
+  await cluster.format();
+  cluster.startAll();
+  const [scene, witness] = [{ world, random, cluster }, new LogWitness(cluster)];
+  const [absent, unlucky] = cluster.scribes as [Scribe, Scribe];
+  const recordAt = (index: number): Buffer => Buffer.alloc(KEPT.recordBytes, `#${index};`);
+  const logs = await witness.connect('writer');
+  const demandRecords = async (when: string): Promise<void> => {
+    let count = 0;
+    const read = async (): Promise<void> => {
+      for await (const { bytes } of logs.log('stays').read()) if (recordAt(count + 1).equals(bytes)) count++;
+    };
+    const error = await read().catch(String);
+    demand(count === KEPT.records, 'record-lost', () => `${count} records are right ${when}: ${error}`);
+  };
+  for (let index = 1; index <= KEPT.records; index++) {
+    if (index === KEPT.records / 2) cluster.kill(absent);
+    for (const log of ['stays', 'goes']) await logs.log(log).append(recordAt(index));
+  }
+  await snapshot(scene);
+  await cutPowerWhilePacking(scene);
+  await demandRecords('after the log was dropped');
+  const rewritten = packsOn(cluster, unlucky).length;
+  demand(
+    rewritten === 0 && keptOn(cluster, unlucky).length > 0,
+    'bodies-written-again',
+    () => `${rewritten} packs have files`,
+  );
+
+  for (const file of keptOn(cluster, unlucky).slice(0, 2))
+    for (const share of [0.1, 0.3]) rotAt(file, Math.floor(share * SEGMENT_BYTES));
+  await logs.log('goes').delete();
+  await cutPowerWhilePacking(scene);
+  const bound = 1.25 * KEPT.records * KEPT.recordBytes + SEGMENT_BYTES / 2;
+  const used = () => cluster.scribes.map((scribe) => cluster.diskOf(scribe).fileBytes);
+  demand(await world.until(60_000, () => Math.max(...used()) <= bound), 'never-compacted', () => `${used()} bytes`);
+  await world.sleep(20_000);
+  const survivor = random.pick([absent, unlucky]);
+  for (const scribe of cluster.scribes.filter((it) => it !== survivor))
+    for (const file of [...keptOn(cluster, scribe), ...packsOn(cluster, scribe).map(([, it]) => it)])
+      file.bytes.fill(0);
+  await demandRecords(`on ${survivor.name} alone`);
+  await logs.log('stays').delete();
+  await demandSpaceBack(world, cluster, witness);
+}
+
+const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 15 * KIBIBYTE };
 const bulkRecord = (log: string, index: number): Buffer => Buffer.alloc(BULK.recordBytes, `${log}#${index};`);
 
 /** A worker sends each large record once to each scribe, and to no reader. Neither rot nor a firewall changes what is read. */

@@ -12,6 +12,8 @@ import type { World } from './world.ts';
 
 const RECOVERY_MILLIS = 90_000;
 const MAX_RECORD_BYTES = 3000;
+/** An append with such a record has a body. */
+const BODY_BYTES = 20_000;
 const KEPT_BYTES = 30_000;
 const KEPT_MILLIS = 5000;
 /** A record counts so many bytes more than it has. */
@@ -27,6 +29,7 @@ export const KEPT_FOR_GOOD = 'keeps0-1#';
 
 interface Model {
   readonly name: string;
+  readonly hasBodies: boolean;
   /** The last index that was sent, and that was acknowledged. */
   sent: number;
   acknowledged: number;
@@ -38,9 +41,10 @@ interface Model {
   deletion: 'none' | 'sent' | 'acknowledged';
 }
 
-function recordOf({ name }: Model, index: number): Buffer {
+function recordOf({ name, hasBodies }: Model, index: number): Buffer {
   const text = `${name}#${index};`;
-  return Buffer.alloc(text.length + ((index * 7919) % MAX_RECORD_BYTES), text);
+  const bulk = hasBodies && index % 4 === 0 ? BODY_BYTES : 0;
+  return Buffer.alloc(text.length + bulk + ((index * 7919) % MAX_RECORD_BYTES), text);
 }
 
 function check(model: Model, { index, bytes }: LogRecord, expected: number): void {
@@ -66,8 +70,10 @@ export class LogWitness {
   readonly #models: Model[] = [];
   readonly #resting = new AbortController();
   readonly #writers: Promise<void>[] = [];
+  readonly #hasBodies: boolean;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, hasBodies = false) {
+    this.#hasBodies = hasBodies;
     this.#cluster = cluster;
     this.#world = cluster.world;
   }
@@ -140,7 +146,16 @@ export class LogWitness {
     for (let generation = 1; !this.#resting.signal.aborted; generation++) {
       // A name is not used again, since a deletion without an answer may still be on its way.
       const name = `${prefix}-${generation}`;
-      const model: Model = { name, sent: 0, acknowledged: 0, mayBeGone: 0, gone: 0, young: [], deletion: 'none' };
+      const model: Model = {
+        name,
+        hasBodies: this.#hasBodies,
+        sent: 0,
+        acknowledged: 0,
+        mayBeGone: 0,
+        gone: 0,
+        young: [],
+        deletion: 'none',
+      };
       const log = writing.log(name);
       this.#models.push(model);
       this.#world.spawn(() => this.#follow(reading.log(name), model));

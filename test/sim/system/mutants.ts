@@ -89,7 +89,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'rot',
     caughtBy: 'rot-never-repaired',
     seed: 1,
-    patches: [{ file: 'node/scribe/objects/repair.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
+    patches: [{ file: 'node/scribe/blobs/repair.js', find: 'if (!labels.isWhole(object))', replace: 'if (false)' }],
   },
   {
     name: 'a scribe keeps no history behind a snapshot',
@@ -111,9 +111,9 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'net/rpc/objects.js',
-        find: '.length < this.#quorum) {',
-        replace: '.length < this.#going.length) {',
+        file: 'net/rpc/blobs.js',
+        find: 'PIECES_TO_WRITE).length < quorum',
+        replace: 'PIECES_TO_WRITE).length < going().length',
       },
     ],
   },
@@ -122,9 +122,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'smallDisks',
     caughtBy: 'no-way-out',
     seed: 1,
-    patches: [
-      { file: 'node/scribe/retention/log-start.js', find: 'log.headroomBytes = headroomOf(disk);', replace: '' },
-    ],
+    patches: [{ file: 'node/scribe/retention/log-start.js', find: 'this.#reserve(disk);', replace: '' }],
   },
   {
     name: 'a client forgets which cluster has answered it',
@@ -164,7 +162,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'namedLogs',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'storage/packs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
+    patches: [{ file: 'storage/blobs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
   },
   {
     name: 'a plan names the wrong place in a command, which only costs sending the records',
@@ -180,7 +178,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       WRONG_ORIGIN,
-      { file: 'node/scribe/packs/assembler.js', find: '!checks.every((holds) => holds())', replace: 'false' },
+      { file: 'node/scribe/blobs/assembler.js', find: '!checks.every((holds) => holds())', replace: 'false' },
     ],
   },
   {
@@ -188,7 +186,66 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'bulkLogs',
     caughtBy: 'record-changed',
     seed: 1,
-    patches: [{ file: 'wire/ticket.js', find: 'checkBlocks({', replace: 'void ({' }],
+    patches: [
+      { file: 'wire/blob.js', find: 'Buffer.compare(summed(piece.data).sums, piece.sums) === 0', replace: 'true' },
+    ],
+  },
+  {
+    name: 'a segment with bodies is not marked, so the journal reuses it',
+    scenario: 'keptSegments',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'storage/blobs/kept-segments.js',
+        find: "await (await making(path, open(path, 'a', 0o600))).close();",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'the log is dropped before the index of a kept segment is saved',
+    scenario: 'keptSegments',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      { file: 'node/scribe/blobs/bulk-scanner.js', find: 'await this.#options.files.kept.save();', replace: '' },
+    ],
+  },
+  {
+    name: 'a segment is deleted while a few bodies in it live',
+    scenario: 'keptSegments',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'storage/blobs/kept-segments.js',
+        find: 'segment.runs.length > 0',
+        replace: 'segment.runs.length > (segment.keptBytes > 0 ? 2 : 0)',
+      },
+    ],
+  },
+  {
+    name: 'kept segments are never compacted',
+    scenario: 'keptSegments',
+    caughtBy: 'never-compacted',
+    seed: 1,
+    patches: [
+      { file: 'storage/blobs/kept-segments.js', find: 'MAX_SPACE_FACTOR = 1.2', replace: 'MAX_SPACE_FACTOR = 100' },
+    ],
+  },
+  {
+    name: 'a scribe that has skipped log does not fetch its bodies',
+    scenario: 'keptSegments',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/scribe/blobs/repair.js',
+        find: 'return copy === undefined ||',
+        replace: 'return copy !== undefined &&',
+      },
+    ],
   },
   {
     name: 'a scribe drops log that is not archived',
@@ -229,7 +286,11 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'hole-in-archive',
     seed: 1,
     patches: [
-      { file: 'node/scribe/packs/keeper.js', find: 'catalog.index <= this.#options.archive.archived', replace: 'true' },
+      {
+        file: 'node/scribe/blobs/pack-keeper.js',
+        find: 'catalog.index <= this.#options.archive.archived',
+        replace: 'true',
+      },
     ],
   },
   {

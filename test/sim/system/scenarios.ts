@@ -1,13 +1,13 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 
 import { hashOf } from '../../../src/node/machine/code.ts';
-import { packFileName } from '../../../src/storage/packs/pack-files.ts';
+import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { bulkLogs, lostPacks, namedLogs } from './log-scenarios.ts';
+import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs } from './log-scenarios.ts';
 import {
   begin,
   disturb,
@@ -17,6 +17,7 @@ import {
   PROGRESS,
   ROUND,
   replaceScribe,
+  rotAt,
   rotObjects,
   sicken,
   snapshot,
@@ -35,9 +36,11 @@ const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEB
 async function packs(world: World): Promise<void> {
   const { cluster, witness, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
-  const store = cluster.operator
-    .load('net/rpc/packs.js')
-    .openPackStore(contacts, () => ({ ...contacts, quorum: QUORUM }));
+  const store = cluster.operator.load('net/rpc/packs.js').openPackStore(
+    contacts,
+    () => ({ ...contacts, quorum: QUORUM }),
+    () => Promise.reject(new Error('only a leader has a plan logged')),
+  );
   const stored: number[] = [];
   let last = 0;
   /** Resolves with the code of the error, or null. */
@@ -59,7 +62,7 @@ async function packs(world: World): Promise<void> {
     for (const scribe of scribes) cluster.kill(scribe);
     await writing;
     for (const id of stored) {
-      const copies = scribes.map((scribe) => cluster.diskOf(scribe).packs.files.get(packFileName(id))?.bytes);
+      const copies = scribes.map((scribe) => cluster.diskOf(scribe).blobs.files.get(blobFileName(id))?.bytes);
       const whole = copies.filter((bytes) => bytes?.subarray(0, contentOf(id).length).equals(contentOf(id)));
       demand(whole.length >= QUORUM, 'lost-pack', () => `pack ${id} is on ${whole.length} disks`);
     }
@@ -74,7 +77,7 @@ async function packs(world: World): Promise<void> {
     );
 
   for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
-    disk.capacityBytes = disk.usedBytes + disk.packs.bytes + 16 * MEBIBYTE;
+    disk.capacityBytes = disk.usedBytes + disk.fileBytes + 16 * MEBIBYTE;
   let refusal: string | null = null;
   while (refusal === null) refusal = await write();
   demand(refusal === 'NO_SPACE', 'no-way-out', () => `a full disk answers ${refusal}`);
@@ -82,7 +85,7 @@ async function packs(world: World): Promise<void> {
   // Not a byte is left now, so the scribes must delete before they can note the catalog.
   const capacities = scribes.map((scribe) => cluster.diskOf(scribe).capacityBytes);
   for (const scribe of scribes) cluster.diskOf(scribe).capacityBytes = 0;
-  await store.retain({ index: Number.MAX_SAFE_INTEGER, through: last, live: [] });
+  await store.retain({ index: Number.MAX_SAFE_INTEGER, through: last, live: [], open: [] });
   demand(await allAre((held) => held === 0), 'no-way-out', () => 'a full disk deletes no packs');
   for (const [position, scribe] of scribes.entries()) cluster.diskOf(scribe).capacityBytes = capacities[position]!;
   demand((await write()) === null, 'no-way-out', () => 'no pack is taken after all were deleted');
@@ -237,7 +240,7 @@ async function rot(world: World): Promise<void> {
   cluster.image = { ...cluster.image, version: random.integer(1, 3) };
   cluster.startAll();
   await witness.judge();
-  const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(({ damage }) => damage !== 'none'));
+  const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(([, { isCorrupt }]) => isCorrupt));
   const isRepaired = await world.until(60_000, () => damaged().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${damaged().map(({ name }) => name)} after a minute`);
 }
@@ -250,7 +253,7 @@ async function lostObjects(world: World): Promise<void> {
   if (random.chance(0.5)) await witness.rest();
   await world.sleep(5000);
   for (const scribe of cluster.scribes)
-    for (const batch of objectsOn(cluster, scribe)) if (batch.bytes.length > 100_000) batch.damage = 'hidden';
+    for (const [, file] of objectsOn(cluster, scribe)) if (file.bytes.length > 100_000) rotAt(file, 50_000);
   world.note('fault: all snapshots rot');
   await world.sleep(6000);
   demand(await snapshot(stage), 'no-new-snapshot', () => 'the workers have the state');
@@ -362,7 +365,7 @@ async function sick(world: World): Promise<void> {
 
 /** The disks are too small for the log that is allowed. They must keep room for the snapshots that free them. */
 async function smallDisks(world: World): Promise<void> {
-  const stage = await begin(world, { ballastBytes: 300_000 });
+  const stage = await begin(world, { ballastBytes: 1_200_000 }); // more than is left when no segment fits
   const { cluster, witness, random } = stage;
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = random.integer(18, 28) * MEBIBYTE;
   cluster.workerOptions = { snapshotLogBytes: 256 * MEBIBYTE };
@@ -451,6 +454,8 @@ export const SCENARIOS = {
   namedLogs,
   lostPacks,
   bulkLogs,
+  bodies,
+  keptSegments,
   archive,
   archiveGaps,
   archiveLosses,

@@ -2,10 +2,10 @@
 import { crc32 } from 'node:zlib';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import type { Random } from '../../../src/tools/stress/random.ts';
-import { BATCH_HEADER_BYTES } from '../../../src/wire/batch/batch.ts';
 import { demand } from '../violation.ts';
 import { Cluster, type Scribe, SNAPSHOT_LOG_BYTES } from './cluster.ts';
-import type { Log, StoredBatch } from './edges/log.ts';
+import type { File } from './edges/folder.ts';
+import type { Log } from './edges/log.ts';
 import type { Process } from './edges/process.ts';
 import type { Traits } from './ledger.ts';
 import { COMMAND_BYTES, Witness } from './witness.ts';
@@ -105,24 +105,32 @@ export async function dropLog({ world, cluster }: Stage): Promise<void> {
   demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in 20 s of writes');
 }
 
-export const objectsOn = (cluster: Cluster, scribe: Scribe): StoredBatch[] =>
-  cluster.diskOf(scribe).durable.batches.filter(({ sublog }) => sublog !== CLUSTER_SUBLOG);
+/** The blobs and labels. */
+export const objectsOn = (cluster: Cluster, scribe: Scribe): [string, File][] =>
+  [...cluster.diskOf(scribe).blobs.files].filter(([name]) => /^[\da-f]{64}\./.test(name));
 
-/** Larger entries of objects are blocks of snapshots. Smaller ones may also describe an object. */
-const SMALL_BYTES = 20_000;
+export function rotAt(file: File, position: number): void {
+  file.bytes[position]!++;
+  file.isCorrupt = true;
+}
 
-/** Damages objects on every scribe. Each block stays whole on one scribe at least, and what is small on two. */
+/** Damages objects on every scribe. Each block stays whole on one scribe at least, and each label on two. */
 export function rotObjects({ world, random, cluster }: Stage): void {
   const salt = random.integer(0, 2 ** 32);
   const unlucky = random.integer(0, 2 * cluster.scribes.length);
   for (const [position, scribe] of cluster.scribes.entries()) {
-    const hit = objectsOn(cluster, scribe).filter(({ bytes }) => {
-      if (bytes.length < SMALL_BYTES) return position === unlucky && random.chance(0.5);
-      const keeper = crc32(bytes.subarray(BATCH_HEADER_BYTES), salt) % cluster.scribes.length;
-      return position !== keeper && random.chance(0.8);
-    });
-    for (const batch of hit) if (batch.damage === 'none') batch.damage = 'hidden';
-    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ sublog, from }) => `${sublog}/${from}`)}`);
+    for (const [name, file] of objectsOn(cluster, scribe)) {
+      const isLabel = name.endsWith('.label');
+      for (let at = 40; at < 0.9 * file.bytes.length; at += isLabel ? file.bytes.length / 2 : 100_000) {
+        const mayRot = isLabel
+          ? position === unlucky
+          : position !== crc32(`${name} ${at}`, salt) % cluster.scribes.length;
+        if (mayRot && random.chance(0.7)) rotAt(file, at);
+      }
+    }
+    world.note(
+      `fault: rot on ${scribe.name} in ${objectsOn(cluster, scribe).filter(([, file]) => file.isCorrupt).length} files`,
+    );
   }
 }
 
@@ -132,7 +140,8 @@ export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () =>
   const { capacityBytes } = disk;
   const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
   world.note(`fault: ${scribe.name} is ${fault}`);
-  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, 10 * SNAPSHOT_LOG_BYTES);
+  if (fault === 'full')
+    disk.capacityBytes = disk.usedBytes + disk.fileBytes + random.integer(0, 10 * SNAPSHOT_LOG_BYTES);
   else if (fault === 'paused') process.pause();
   else disk.delayMillis = fault === 'slow' ? random.integer(500, 5000) : Number.POSITIVE_INFINITY;
   return () => {

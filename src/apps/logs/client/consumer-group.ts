@@ -12,6 +12,8 @@ import {
   ScriptoriumError,
   systemClock,
 } from '../../../service.ts';
+import { MAX_STORED_BYTES } from '../format/body.ts';
+import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   DELIVERY,
   DELIVERY_QUERY,
@@ -27,8 +29,9 @@ import {
   type Offer,
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
-import { decodePage, encodeRead, type LogRecord } from '../format/queries.ts';
+import type { LogRecord } from '../format/queries.ts';
 import { ACK_MILLIS, Message } from './message.ts';
+import { readPage } from './page-fetcher.ts';
 import { groupGone, type Sender } from './sender.ts';
 
 /** Options of `NamedLog.group`. Those that are given replace the settings of a group that exists; the others stay. */
@@ -271,9 +274,16 @@ export class ConsumerGroup {
 
   /** The bytes may be on the scribes, so the operation brings them. Resolves with the number of records that moved. */
   async #moveDeadLetters(id: number, { logId, exhausted }: Offer): Promise<number> {
-    const moves = (await this.#records(logId, exhausted)).map(({ index, bytes }) => {
-      const record = fitsDeadLetter(this.#log, bytes) ? bytes : null;
-      return this.#access.sender.ask({ kind: GROUP_OPERATION.deadLetter, log: this.#log, id, index, record });
+    const [log, { sender }] = [this.#log, this.#access];
+    const moves = (await this.#records(logId, exhausted)).map(async ({ index, bytes }) => {
+      const move = { kind: GROUP_OPERATION.deadLetter, log, id, index };
+      if (fitsDeadLetter(log, bytes)) return await sender.ask({ ...move, record: bytes });
+      const { details: [deliveries, asJson] = [] } = await sender.send({ ...move, record: null });
+      if (deliveries === undefined) return 0;
+      const letter = encodeDeadLetter({ log, group: this.name, index, deliveries, bytes }, asJson === 1);
+      return letter.length > MAX_STORED_BYTES
+        ? 0
+        : await sender.ask({ ...move, kind: GROUP_OPERATION.longDeadLetter, records: [letter] });
     });
     return (await Promise.all(moves)).filter((value) => value === 1).length;
   }
@@ -283,8 +293,8 @@ export class ConsumerGroup {
     const runs = runsOf(indexes).map(async ({ from, end }) => {
       const records: LogRecord[] = [];
       for (let next = from; next < end; next = from + records.length) {
-        const query = encodeRead({ log: this.#log, from: next, sinceMillis: 0, limit: end - next, waitMillis: 0 });
-        const page = decodePage(await this.#access.read(query));
+        const query = { log: this.#log, from: next, sinceMillis: 0, limit: end - next, waitMillis: 0 };
+        const page = await readPage(this.#access.read, query);
         if (page.id !== logId || page.firstIndex > next || page.records.length === 0) break;
         records.push(...page.records);
       }

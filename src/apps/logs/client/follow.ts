@@ -10,7 +10,7 @@ import {
   type Page,
 } from '../format/queries.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
-import type { PageFetcher } from './page-fetcher.ts';
+import { type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
 const MAX_WAITING_READS = 128;
@@ -30,8 +30,8 @@ export function pollsOfLogs(service: LogService, deadlineMillis: number | undefi
 }
 
 /** The page at `position`, even if it is empty. */
-export const pageAt = async (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
-  decodePage(await reads.ask(encodeRead(position.query()), signal));
+export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
+  readPage((query) => reads.ask(query, signal), position.query());
 
 /** Yields the records of the pages until `signal` is aborted. `pages` gets a signal of its own, which ends with this. */
 export async function* recordsUntil<Item>(
@@ -66,7 +66,11 @@ export async function* pagesOfLog(
     query: (waitMillis) => encodeRead(position.query(waitMillis)),
     decode: decodePage,
     isIdle: (page) =>
-      page.end === position.from && page.id === position.id && !page.isClosed && position.gapBefore(page) === null,
+      page.end === position.from &&
+      page.long === undefined &&
+      page.id === position.id &&
+      !page.isClosed &&
+      position.gapBefore(page) === null,
   };
   const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
   const after = (page: Page): Promise<Page> =>

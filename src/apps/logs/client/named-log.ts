@@ -107,7 +107,7 @@ export class NamedLog {
   }
 
   /**
-   * Appends one record of almost 1 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
+   * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
    * Copies it before returning.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
@@ -119,8 +119,8 @@ export class NamedLog {
   }
 
   /**
-   * Appends several records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB
-   * at most. An empty batch only checks `at` and `fence`, and sets `cursor`.
+   * Appends several records, all or none, and resolves with the index of the first one. Together they have 17 MiB at
+   * most, counting 12 bytes more for each. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.

@@ -2,15 +2,27 @@
  * Gets the pages of one reader. Packed records come straight from the scribes if they can. Whatever goes wrong on that way, the
  * worker is asked for the same page: it knows whether the records have moved, are in the archive, or are lost.
  */
-import { type CallOptions, isScriptoriumError, type LogService, systemClock } from '../../../service.ts';
+import { type CallOptions, isScriptoriumError, type LogService, Semaphore, systemClock } from '../../../service.ts';
+import { MAX_STORED_BYTES } from '../format/body.ts';
 import {
   decodeTicketedPage,
+  isLong,
   MAX_TICKETED_BYTES,
   PAGE_BYTES,
+  PART_BYTES,
   recordsOf,
   type TicketedPage,
 } from '../format/packed-page.ts';
-import { decodePage, decodePageHead, decodeRecords, encodeRead, type Page, type ReadQuery } from '../format/queries.ts';
+import {
+  decodePage,
+  decodePageHead,
+  decodeRecords,
+  encodeRead,
+  PART_QUERY,
+  type Page,
+  type ReadQuery,
+} from '../format/queries.ts';
+import { joined } from '../format/records.ts';
 
 /** Pages grow while a reader gets and uses each within this time. So slow links, slow readers and many readers have small ones. */
 const QUICK_MILLIS = 100;
@@ -24,6 +36,8 @@ export type FetchPage = (query: ReadQuery) => Promise<Page>;
 export class PageFetcher {
   readonly #service: LogService;
   readonly #options: CallOptions;
+  /** Bounds the long records that are half fetched, however many readers there are. */
+  readonly #longReads = new Semaphore(2);
   #pausedUntil: number;
 
   constructor(service: LogService, options: CallOptions) {
@@ -43,9 +57,19 @@ export class PageFetcher {
       askedAt = now;
       const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { ...query, ticketBytes }));
       const ticketed = decodeTicketedPage(answer);
-      if (ticketed === null) return decodePage(answer);
-      return (await this.#fromScribes(ticketed, query.limit, options)) ?? decodePage(await ask(encodeRead(query)));
+      if (ticketed === null) return await this.fromWorker(ask, query, answer);
+      const fetch = () => this.#fromScribes(ticketed, query.limit, options);
+      const page = await (ticketed.extents.some(isLong) ? this.#longReads.run(1, fetch, signal) : fetch());
+      return page ?? (await this.fromWorker(ask, query));
     };
+  }
+
+  /** Asks for no tickets. `answer`: to the query, if it was asked already. */
+  async fromWorker(ask: Ask, query: ReadQuery, answer?: Uint8Array): Promise<Page> {
+    const page = decodePage(answer ?? (await ask(encodeRead(query))));
+    return page.long === undefined
+      ? page
+      : await this.#longReads.run(1, () => readPage(ask, { ...query, waitMillis: 0 }));
   }
 
   /** Null if they do not deliver. */
@@ -64,10 +88,31 @@ export class PageFetcher {
   }
 }
 
-/** `ranges`: the bytes of each extent. Throws CORRUPT if they are not. */
-function assemble({ extents, head, tail }: TicketedPage, ranges: readonly Uint8Array[], limit: number): Page {
+/** Gets a page from a worker, and if its record is long, all parts of that. */
+export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
+  const { long, ...page } = decodePage(await ask(encodeRead(query)));
+  if (long === undefined) return page;
+  const parts: Uint8Array[] = [];
+  for (let offset = 0; offset < Math.min(long.length, MAX_STORED_BYTES); offset += parts.at(-1)!.length) {
+    parts.push(await ask(PART_QUERY.encode({ log: query.log, id: page.id, index: page.end, offset })));
+    if (parts.at(-1)!.length === 0) return await readPage(ask, query); // which tells what has become of the record
+  }
+  return {
+    ...page,
+    records: [{ index: page.end, timestampMillis: long.timestampMillis, bytes: joined(parts) }],
+    end: page.end + 1,
+  };
+}
+
+/** `ranges`: the bytes of the extents that are in packs; a long one has several. Throws CORRUPT if they are not. */
+function assemble({ extents, head, tail }: TicketedPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);
-  const runs = extents.map((extent, position) => recordsOf(extent, ranges[position] ?? new Uint8Array(0)));
+  const runs = extents.map((extent) =>
+    recordsOf(
+      extent,
+      extent.records ?? joined(ranges.splice(0, isLong(extent) ? Math.ceil(extent.bytes / PART_BYTES) : 1)),
+    ),
+  );
   const firstIndex = extents[0]?.firstIndex ?? start;
   const records = decodeRecords(firstIndex, [...runs, tail]).slice(start - firstIndex, start - firstIndex + limit);
   return { ...log, records, end: start + records.length };

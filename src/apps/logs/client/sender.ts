@@ -13,7 +13,17 @@ import {
   type ProposeOptions,
   ScriptoriumError,
 } from '../../../service.ts';
+import {
+  bodyBytesOf,
+  isInBody,
+  MAX_RECORD_BYTES,
+  MAX_STORED_BYTES,
+  MIN_BODY_BYTES,
+  tooLarge,
+  writeToBody,
+} from '../format/body.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
+import { isJson } from '../format/json.ts';
 import {
   type Answer,
   decodeAnswers,
@@ -39,10 +49,14 @@ interface Waiting {
   reject(error: unknown): void;
 }
 
-/** Encoded operations, one after the other, and who waits for each. */
-interface Command {
+interface Pooled {
   readonly memory: Buffer;
   readonly writer: ByteWriter;
+}
+
+/** Encoded operations, one after the other, and who waits for each. Large appends have their records in `body`. */
+interface Command extends Pooled {
+  body: Pooled | null;
   readonly callers: Waiting[];
 }
 
@@ -51,9 +65,15 @@ const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
 /** New memory for each large command would have V8 collect all garbage after every few. */
 const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
-function newCommand(expectedBytes: number): Command {
+/** Of operations and body together. The body then travels in one piece. */
+const MAX_COMMAND_BYTES = 1_040_000;
+/** Of an append without its records. */
+const MAX_HEAD_BYTES = 1536;
+const MAX_PLAIN_LOGS = 65_536;
+
+function writerFor(expectedBytes: number): Pooled {
   const memory = pool.take(expectedBytes);
-  return { memory, writer: new ByteWriter(memory), callers: [] };
+  return { memory, writer: new ByteWriter(memory) };
 }
 
 export class Sender {
@@ -61,10 +81,13 @@ export class Sender {
   readonly #appendOptions: ProposeOptions;
   /** All operations but appends must pass when the leader's memory is full. */
   readonly #otherOptions: ProposeOptions;
+  /** Logs that were no JSON streams at the last large append. The state machine cannot check a body, so for others, this does. */
+  readonly #plainLogs = new Set<string>();
+  #lastBytes = 256;
   readonly #batcher = new Batcher<Command>({
-    maxBytes: () => MAX_ENTRY_BYTES,
+    maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
-    create: newCommand,
+    create: () => ({ ...writerFor(this.#lastBytes), body: null, callers: [] }),
     send: (command, options) => void this.#propose(command, options),
   });
 
@@ -76,31 +99,70 @@ export class Sender {
 
   /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
   ask(operation: Operation): Promise<number> {
-    return new Promise((resolve, reject) => {
-      const isAppend = operation.kind === OPERATION.append;
-      this.#add(encodeOperation(operation, SCRATCH), isAppend, {
+    return new Promise((resolve, reject) =>
+      this.#addOperation(operation, {
         resolve: (answer) =>
           answer.status === STATUS.done ? resolve(answer.value) : reject(refusalOf(operation, answer)),
         reject,
-      });
-    });
+      }),
+    );
   }
 
-  /** Resolves with the answer to an encoded operation, also if that is a refusal. `isAppend`: it needs memory. */
-  send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
-    return new Promise((resolve, reject) => this.#add(operation, isAppend, { resolve, reject }));
+  /** Like `ask`, but resolves with the answer also if that is a refusal. */
+  send(operation: Operation): Promise<Answer> {
+    return new Promise((resolve, reject) => this.#addOperation(operation, { resolve, reject }));
   }
 
-  #add(operation: Uint8Array, isAppend: boolean, waiting: Waiting): void {
-    if (operation.length > MAX_ENTRY_BYTES) throw tooLarge(operation);
-    const command = this.#batcher.batchFor(operation.length, isAppend ? this.#appendOptions : this.#otherOptions);
-    command.writer.raw(operation);
+  #addOperation(operation: Operation, waiting: Waiting): void {
+    const isAppend = 'records' in operation;
+    const bytes =
+      isAppend && !isInBody(operation.records)
+        ? bodyBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
+        : 0;
+    if (isAppend && bytes >= MIN_BODY_BYTES) {
+      this.#addWithBody(operation, operation.records as readonly Uint8Array[], bytes, waiting);
+      return;
+    }
+    const encoded = encodeOperation(operation, SCRATCH);
+    if (encoded.length > MAX_ENTRY_BYTES) throw tooLarge('an operation takes', encoded.length, MAX_ENTRY_BYTES);
+    const command = this.#batcher.batchFor(encoded.length, isAppend ? this.#appendOptions : this.#otherOptions);
+    command.writer.raw(encoded);
     command.callers.push(waiting);
   }
 
-  async #propose({ memory, writer, callers }: Command, options: ProposeOptions): Promise<void> {
+  #addWithBody(
+    operation: Extract<Operation, { records: unknown }>,
+    records: readonly Uint8Array[],
+    bytes: number,
+    waiting: Waiting,
+  ): void {
+    const { kind, log } = operation;
+    encodeOperation({ ...operation, records: [] }, SCRATCH); // throws before the body has records that no operation names
+    const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
+    const command = this.#batcher.batchFor(bytes + MAX_HEAD_BYTES, this.#appendOptions);
+    command.body ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
+    const inBody = writeToBody(command.body.writer, records, !isTakenForPlain && records.every(isJson));
+    command.writer.raw(encodeOperation({ ...operation, records: inBody }, SCRATCH));
+    const resolve = (answer: Answer): void => {
+      if (this.#plainLogs.size >= MAX_PLAIN_LOGS) this.#plainLogs.clear();
+      if (answer.details !== undefined) this.#plainLogs.add(log);
+      if (answer.status === STREAM_STATUS.notJson) this.#plainLogs.delete(log);
+      if (answer.status !== STREAM_STATUS.notJson || !isTakenForPlain) waiting.resolve(answer);
+      else
+        waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream meanwhile; append again`));
+    };
+    command.callers.push(kind === OPERATION.append ? { resolve, reject: waiting.reject } : waiting);
+  }
+
+  async #propose({ memory, writer, body, callers }: Command, options: ProposeOptions): Promise<void> {
     try {
-      const { result } = await this.#service.propose(writer.written(), options);
+      const applied = this.#service.propose(
+        writer.written(),
+        body === null ? options : { ...options, body: body.writer.written() },
+      );
+      if (body !== null) pool.give(body.memory);
+      this.#lastBytes = writer.length;
+      const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);
       for (const [position, { resolve }] of callers.entries()) resolve(answers[position] as Answer);
@@ -115,12 +177,6 @@ export const inDoubt = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome === 'executed'
     ? new ScriptoriumError(error.code, error.message, { outcome: 'unknown', cause: error })
     : error;
-
-const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
-  new ScriptoriumError(
-    'TOO_LARGE',
-    `the records of an append take ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split them`,
-  );
 
 function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
   const log = 'log' in operation ? operation.log : '';

@@ -1,6 +1,7 @@
 /** Binary format of what consumer groups ask of the named logs. Each operation and query begins with a `u8 kind`. */
 
 import { type ByteReader, ByteWriter, codec, MAX_ENTRY_BYTES } from '../../../service.ts';
+import { RECORDS } from './body.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING_FIELD, readFields } from './names.ts';
 
 const { custom, repeated, struct, tagged, trailing, u32, u64, u8, union } = codec;
@@ -14,6 +15,7 @@ export const GROUP_OPERATION = {
   release: 37,
   deadLetter: 38,
   skipTrimmed: 39,
+  longDeadLetter: 40,
 } as const;
 export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
@@ -64,8 +66,10 @@ const OPERATIONS = {
   [GROUP_OPERATION.remove]: struct(BY_NAME),
   /** Its answer is the token of the delivery; 0 if there was nothing. */
   [GROUP_OPERATION.receive]: struct({ ...BY_ID, max: u32 }),
-  /** Its answer is 1 if the record was moved. */
+  /** Its answer is 1 if the record was moved. For one that is too long, its details are the deliveries, and 1 for a JSON stream. */
   [GROUP_OPERATION.deadLetter]: struct({ ...BY_ID, index: u64, record: DEAD_LETTER }),
+  /** Follows that, with the dead letter as the consumer has encoded it. */
+  [GROUP_OPERATION.longDeadLetter]: struct({ ...BY_ID, index: u64, records: RECORDS }),
   /** Its answer is the number of records that were given up. */
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
 };
@@ -81,7 +85,10 @@ export interface Settle extends codec.StructOf<typeof BY_ID> {
 
 export type GroupOperation = codec.ValueOf<typeof DECLARED> | Settle;
 export type Open = Extract<GroupOperation, { kind: typeof GROUP_OPERATION.open }>;
-export type MoveDeadLetter = Extract<GroupOperation, { kind: typeof GROUP_OPERATION.deadLetter }>;
+export type MoveDeadLetter = Extract<
+  GroupOperation,
+  { kind: typeof GROUP_OPERATION.deadLetter | typeof GROUP_OPERATION.longDeadLetter }
+>;
 
 /** Whether an operation, a query or a status is one of consumer groups. */
 export const isGroupKind = (kind: number): boolean => kind >= 32 && kind < 48;

@@ -5,16 +5,80 @@ export const JSON_TYPE = 'application/json';
 
 const [QUOTE, COMMA, BACKSLASH, SPACE] = [0x22, 0x2c, 0x5c, 0x20];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
+const [COLON, MINUS, PLUS, POINT, ZERO] = [0x3a, 0x2d, 0x2b, 0x2e, 0x30];
+const WORDS = ['true', 'false', 'null'].map((word) => Buffer.from(word));
+const [ESCAPED, HEX_DIGITS] = [new Set(Buffer.from('"\\/bfnrt')), new Set(Buffer.from('0123456789abcdefABCDEF'))];
+/** A position behind any text. A scan that has failed stays there. */
+const INVALID = 2 ** 29;
+const SHALLOW = new Uint8Array(256);
 
-/** Whether `bytes` are one JSON value in UTF-8. */
-export function isJson(bytes: Uint8Array): boolean {
-  if (!isUtf8(bytes)) return false;
-  try {
-    JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
-    return true;
-  } catch {
-    return false;
+/**
+ * Whether `json` is one JSON value in UTF-8. A leader asks this of whatever clients send, so it builds nothing: `JSON.parse`
+ * can take fifty times the text in memory, and seconds.
+ */
+export function isJson(json: Uint8Array): boolean {
+  /** The byte that closes each array or object around this position. */
+  let closers = SHALLOW;
+  let depth = 0;
+  for (let at = afterSpace(json, 0); at < json.length; at = afterSpace(json, at)) {
+    if (depth > 0 && closers[depth - 1] === CLOSE_OBJECT) at = afterKey(json, at);
+    if (json[at] === OPEN_ARRAY || json[at] === OPEN_OBJECT) {
+      if (depth === closers.length) closers = Buffer.concat([closers], 4 * depth);
+      closers[depth++] = json[at] === OPEN_ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT;
+      at = afterSpace(json, at + 1);
+      if (json[at] !== closers[depth - 1]) continue;
+    } else at = afterSpace(json, afterScalar(json, at));
+    for (; depth > 0 && json[at] === closers[depth - 1]; depth--) at = afterSpace(json, at + 1);
+    if (depth === 0) return at === json.length && isUtf8(json);
+    if (json[at++] !== COMMA) break;
   }
+  return false;
+}
+
+function afterSpace(json: Uint8Array, start: number): number {
+  let at = start;
+  while (at < json.length && (json[at] === SPACE || json[at] === 0x0a || json[at] === 0x0d || json[at] === 0x09)) at++;
+  return at;
+}
+
+function afterKey(json: Uint8Array, start: number): number {
+  const at = json[start] === QUOTE ? afterSpace(json, afterString(json, start)) : INVALID;
+  return json[at] === COLON ? afterSpace(json, at + 1) : INVALID;
+}
+
+function afterScalar(json: Uint8Array, start: number): number {
+  if (json[start] === QUOTE) return afterString(json, start);
+  if (json[start]! < COLON) return afterNumber(json, start);
+  for (const word of WORDS) {
+    let length = 0;
+    while (length < word.length && json[start + length] === word[length]) length++;
+    if (length === word.length) return start + length;
+  }
+  return INVALID;
+}
+
+function afterString(json: Uint8Array, start: number): number {
+  for (let at = start + 1; at < json.length && json[at]! >= SPACE; at++) {
+    if (json[at] === QUOTE) return at + 1;
+    if (json[at] !== BACKSLASH || ESCAPED.has(json[++at]!)) continue;
+    if (json[at] !== 0x75) break;
+    for (let left = 4; left > 0; left--) if (!HEX_DIGITS.has(json[++at]!)) return INVALID;
+  }
+  return INVALID;
+}
+
+function afterNumber(json: Uint8Array, start: number): number {
+  let at = json[start] === MINUS ? start + 1 : start;
+  at = json[at] === ZERO ? at + 1 : afterDigits(json, at);
+  if (json[at] === POINT) at = afterDigits(json, at + 1);
+  if (json[at] !== 0x65 && json[at] !== 0x45) return at;
+  return afterDigits(json, json[at + 1] === PLUS || json[at + 1] === MINUS ? at + 2 : at + 1);
+}
+
+function afterDigits(json: Uint8Array, start: number): number {
+  let at = start;
+  while (at < json.length && json[at]! >= ZERO && json[at]! <= ZERO + 9) at++;
+  return at > start ? at : INVALID;
 }
 
 /**
@@ -30,7 +94,7 @@ export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | n
   let [start, depth] = [1, 0];
   for (let at = start; at < end && messages.length < limit; at++) {
     const byte = value[at];
-    if (byte === QUOTE) at = endOfString(value, at);
+    if (byte === QUOTE) at = afterString(value, at) - 1;
     else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
     else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) depth--;
     else if (byte === COMMA && depth === 0) {
@@ -56,13 +120,6 @@ export function joinMessages(messages: readonly Uint8Array[]): Buffer {
   array[0] = OPEN_ARRAY;
   array[length - 1] = CLOSE_ARRAY;
   return array;
-}
-
-/** Position of the quote that closes the one at `start`. */
-function endOfString(json: Uint8Array, start: number): number {
-  let at = start + 1;
-  while (json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
-  return at;
 }
 
 /** Between the tokens of valid JSON, all bytes up to the space are white space. */

@@ -3,7 +3,7 @@
  * a `u8 length` and ASCII text. Each operation is a `u8 kind`, the name of the log, and then:
  *
  *   acquire: nothing. All others: u64 fence, and then:
- *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, u32 count, and for each record `u32 length, bytes`.
+ *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, and the records, as in body.ts.
  *     What was not given is 0, and the name of the cursor empty.
  *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *
@@ -11,6 +11,7 @@
  */
 
 import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
+import { type BodyRecords, endOf, isInBody, type NewRecords, RECORDS } from './body.ts';
 import {
   encodeGroupOperation,
   type GroupOperation,
@@ -18,7 +19,7 @@ import {
   isGroupOperation,
   readGroupOperation,
 } from './groups.ts';
-import { NAME, NAME_OR_NOTHING, RECORDS } from './names.ts';
+import { NAME, NAME_OR_NOTHING } from './names.ts';
 import {
   encodeStreamOperation,
   isStreamKind,
@@ -63,7 +64,7 @@ export interface Append extends Fenced {
   /** The index that the first record must get; 0: any. */
   readonly at: number;
   readonly cursor: CursorMove | null;
-  readonly records: readonly Uint8Array[];
+  readonly records: NewRecords;
 }
 
 export type Operation =
@@ -80,7 +81,8 @@ export interface Answer {
   readonly status: number;
   /** The first index of an append, or the new fence. If refused: the next index, the fence, the cursor or the bound. */
   readonly value: number;
-  /** Further numbers, at most 255. The answers of one command must stay within MAX_KEPT_ANSWER_BYTES. */
+  /** Further numbers, at most 255. An append has one if its records were checked for a log that is no JSON stream.
+   * The answers of one command must stay within MAX_KEPT_ANSWER_BYTES. */
   readonly details?: readonly number[];
 }
 
@@ -90,7 +92,7 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. The result may be a view of `memory`. */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
-  if (isStreamOperation(operation)) return encodeStreamOperation(operation);
+  if (isStreamOperation(operation)) return encodeStreamOperation(operation, memory);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(memory);
   writer.u8(operation.kind);
@@ -115,15 +117,22 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
 }
 
 /** Decodes a whole command, so that a malformed one throws before it changes anything. Records are views of it. */
-export function decodeCommand(command: Uint8Array): readonly Operation[] {
+export function decodeCommand(command: Uint8Array, bodyBytes = 0): readonly Operation[] {
   const reader = new ByteReader(command);
   const operations: Operation[] = [];
   while (reader.offset < command.length) {
     if (operations.length === MAX_OPERATIONS) throw new Error(`a command has at most ${MAX_OPERATIONS} operations`);
-    operations.push(readOperation(reader));
+    const operation = readOperation(reader);
+    const inBody = bodyRecordsOf(operation);
+    if (inBody !== null && (bodyBytes === 0 || endOf(inBody) > bodyBytes))
+      throw new Error('an append names more than its body has');
+    operations.push(operation);
   }
   return operations;
 }
+
+export const bodyRecordsOf = (operation: Operation): BodyRecords | null =>
+  'records' in operation && isInBody(operation.records) ? operation.records : null;
 
 export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
   const writer = new ByteWriter(ANSWER_BYTES * answers.length);

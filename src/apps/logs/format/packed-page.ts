@@ -4,13 +4,16 @@
  * may reach it. A client that takes tickets gets the same, with these in front of the extents.
  */
 import { ByteReader, ByteWriter, codec, ScriptoriumError } from '../../../service.ts';
-import { lengthOf, recordTime } from './records.ts';
+import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
-/** A page ends with the record that reaches this size at the latest, so it has less than 3 MiB. */
+/** A page ends with the record that reaches this size at the latest, so it has 3 MiB at most. */
 export const PAGE_BYTES = 1024 * 1024;
 /** A quick reader asks for tickets to so much at a time. */
 export const MAX_TICKETED_BYTES = 4 * PAGE_BYTES;
+/** A longer record is in no page. Its reader asks for it in parts of this size, or with several tickets. */
+export const PART_BYTES = 2 * PAGE_BYTES;
+export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
 const MARK = new Uint8Array(8).fill(0xff);
 
 export interface PackedPage {
@@ -40,7 +43,7 @@ export function decodePackedPage(answer: Uint8Array): PackedPage | null {
 
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
-/** The ranges of the tickets, one after the other, are the extents. */
+/** The ranges of the tickets, one after the other, are the extents that are not in memory. */
 const TICKETED_PAGE = struct({ tickets: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type TicketedPage = codec.ValueOf<typeof TICKETED_PAGE>;
 
@@ -58,7 +61,8 @@ export const decodeTicketedPage = (answer: Uint8Array): TicketedPage | null =>
 /** The `count` records of an extent, out of its bytes. Throws CORRUPT if these are not what the state machine noted. */
 export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   const length = lengthOf(bytes, extent.count);
-  if (length !== null && recordTime(bytes, 0) === extent.oldestMillis) return bytes.subarray(0, length);
+  const records = length === null ? null : fillInTimes(bytes.subarray(0, length), extent.oldestMillis);
+  if (records !== null && recordTime(records, 0) === extent.oldestMillis) return records;
   throw new ScriptoriumError(
     'CORRUPT',
     `pack ${extent.pack} has other records at byte ${extent.offset} than it should`,

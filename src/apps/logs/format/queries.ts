@@ -5,17 +5,18 @@
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
  *     u32 milliseconds to wait, and from a reader that takes tickets, u32 bytes that it wants them for. Answer: u64 id of the log,
  *     u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as records.ts keeps
- *     them; or tickets, as in packed-page.ts.
+ *     them; or tickets, as in packed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
  */
 
-import { ByteReader, ByteWriter, codec } from '../../../service.ts';
+import { ByteReader, ByteWriter, codec, type PackCatalog, u32At } from '../../../service.ts';
 import { NAME_FIELD, NAME_OR_NOTHING_FIELD, NAMES } from './names.ts';
 import { NAME } from './operations.ts';
+import { RECORD_HEADER_BYTES, recordTime } from './records.ts';
 import { RETENTION, type Retention } from './tiers.ts';
 
-const { custom, list, nullable, repeated, struct, tagged, u32, u64 } = codec;
+const { custom, flag, list, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
-export const QUERY = { read: 1, status: 3, list: 4, catalog: 16, plan: 17, changes: 64, sizes: 80 } as const;
+export const QUERY = { read: 1, part: 2, status: 3, list: 4, catalog: 16, plan: 17, changes: 64, sizes: 80 } as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -47,6 +48,8 @@ export interface Page {
   readonly records: readonly LogRecord[];
   /** The index after the last record of the page. */
   readonly end: number;
+  /** Set if the page has no records, because the next one is long. */
+  readonly long?: { readonly length: number; readonly timestampMillis: number };
 }
 
 /** The state of one named log. */
@@ -95,7 +98,12 @@ function readPageHead(reader: ByteReader): PageHead {
 export function decodePage(answer: Uint8Array): Page {
   const reader = new ByteReader(answer);
   const { id, isClosed, firstIndex, nextIndex, start } = readPageHead(reader);
-  const records = decodeRecords(start, [reader.rest()]);
+  const rest = reader.rest();
+  if (rest.length === RECORD_HEADER_BYTES && u32At(rest, 0) > 0) {
+    const long = { length: u32At(rest, 0), timestampMillis: recordTime(rest, 0) };
+    return { id, isClosed, firstIndex, nextIndex, records: [], end: start, long };
+  }
+  const records = decodeRecords(start, [rest]);
   return { id, isClosed, firstIndex, nextIndex, records, end: start + records.length };
 }
 
@@ -109,6 +117,10 @@ export function decodeRecords(firstIndex: number, runs: readonly Uint8Array[]): 
     }
   return records;
 }
+
+/** Asks a worker for the bytes of a long record from `offset` on. The answer has some of them, or none if the record is gone. */
+export const PART_QUERY = tagged(QUERY.part, struct({ log: NAME_FIELD, id: u64, index: u64, offset: u32 }));
+export type PartQuery = codec.ValueOf<typeof PART_QUERY>;
 
 export const STATUS_QUERY = tagged(QUERY.status, NAME_FIELD);
 export const LOG_STATUS: codec.Codec<LogStatus> = struct({
@@ -131,17 +143,18 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
 
 /** `usedBytes`: those of the extents that lie in the pack. What forks share counts for each of them. */
-const PACK_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64 });
+const PACK_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasBodies: flag });
 export type PackUsage = codec.ValueOf<typeof PACK_USAGE>;
 
 /** Which packs the named logs need. */
 export const CATALOG = struct({
   /** Index of the entry with the last operation. */
   index: u64,
-  /** No pack up to this id will ever be added. */
+  /** No pack up to this id will ever be added, but for those that are open. */
   through: u64,
-  /** The id of the pack that a leader may be writing; 0 if there is none. */
-  open: u64,
+  /** The packs that a leader may be writing, and the one that bodies go to, or 0. */
+  writing: list(u32, u64),
+  bodyPack: u64,
   /** Bytes of the records of all logs, and of those among them that are in memory. */
   storedBytes: u64,
   tailBytes: u64,
@@ -153,9 +166,10 @@ export type Catalog = codec.ValueOf<typeof CATALOG>;
 export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog);
 
 /** `live` has the ids of `packs`. */
-export function decodeCatalog(answer: Uint8Array): Catalog & { readonly live: readonly number[] } {
+export function decodeCatalog(answer: Uint8Array): Catalog & PackCatalog {
   const catalog = CATALOG.decode(answer);
-  return { ...catalog, live: catalog.packs.map(({ id }) => id) };
+  const open = [...catalog.writing, catalog.bodyPack].filter((id) => id !== 0);
+  return { ...catalog, open, live: catalog.packs.map(({ id }) => id) };
 }
 
 /** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */

@@ -1,7 +1,11 @@
-/** A record is the same in memory, in a pack and in a page: `u32 length, u64 time in ms, bytes`, little-endian. */
-import { u32At } from '../../../service.ts';
+/**
+ * A record is the same in memory, in a pack and in a page: `u32 length, u64 time in ms, bytes`, little-endian. One that came in a
+ * body has the time 0 in its pack, which stands for that of the record before it, or of its extent.
+ */
+import { putU64, u32At } from '../../../service.ts';
 
 export const RECORD_HEADER_BYTES = 12;
+export const TIME_OFFSET = 4;
 
 /** Offset of the record after the one at `offset`. */
 export const recordAfter = (bytes: Uint8Array, offset: number): number =>
@@ -20,5 +24,21 @@ export function lengthOf(bytes: Uint8Array, count: number): number | null {
   return end <= bytes.length ? end : null;
 }
 
+/** Writes the times into those of the `records` that have none. */
+export function fillInTimes(records: Uint8Array, oldestMillis: number): Uint8Array {
+  for (let at = 0, millis = oldestMillis; at < records.length; at = recordAfter(records, at)) {
+    const own = recordTime(records, at);
+    if (own === 0) putU64(records, at + TIME_OFFSET, millis);
+    else millis = own;
+  }
+  return records;
+}
+
 /** Runs of records as one. A single one is not copied. */
 export const joined = (runs: readonly Uint8Array[]): Uint8Array => (runs.length === 1 ? runs[0]! : Buffer.concat(runs));
+
+export function countOf(records: Uint8Array): number {
+  let count = 0;
+  for (let at = 0; at < records.length; at = recordAfter(records, at)) count++;
+  return count;
+}

@@ -4,10 +4,11 @@
  */
 
 import { type ByteReader, ByteWriter, codec } from '../../../service.ts';
-import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, RECORDS, readFields } from './names.ts';
+import { type NewRecords, RECORDS } from './body.ts';
+import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, readFields } from './names.ts';
 import { RETENTION } from './tiers.ts';
 
-const { ascii, custom, flag, list, struct, tagged, u32, u64, u8, union } = codec;
+const { ascii, custom, flag, list, struct, tagged, u64, u8, union } = codec;
 
 export const STREAM_OPERATION = {
   create: 48,
@@ -16,7 +17,6 @@ export const STREAM_OPERATION = {
   renew: 51,
   expire: 52,
   retain: 53,
-  part: 54,
 } as const;
 export const STREAM_QUERY = { describe: 48, due: 49 } as const;
 export const STREAM_STATUS = {
@@ -44,8 +44,6 @@ export const STREAM_STATUS = {
   tooManyProducers: 60,
   /** `create`: the source is not the log that the caller has seen, or was trimmed since. */
   sourceChanged: 61,
-  /** `part`: the parts make no operation. */
-  badParts: 62,
   /** `create`: a fork must wait until more records have left memory. */
   packingLags: 63,
 } as const;
@@ -54,8 +52,6 @@ export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;
 const PRESENCE = codec.choice(['missing', 'softDeleted', 'present']);
 /** A content type, a Stream-Seq, or the id of a producer. */
 export const TEXT = /^[ -~]{0,255}$/;
-
-const PART_BYTES = 1_000_000;
 
 /** What is fixed when a stream is created. */
 const SETTINGS = {
@@ -112,8 +108,6 @@ const OPERATIONS = {
   [STREAM_OPERATION.renew]: struct({ log: NAME_FIELD }),
   [STREAM_OPERATION.expire]: struct({ log: NAME_FIELD }),
   [STREAM_OPERATION.retain]: struct({ log: NAME_FIELD, retention: RETENTION }),
-  /** Of an operation of `total` bytes, too many for one command. Parts are consecutive commands; the last gets the answer. */
-  [STREAM_OPERATION.part]: struct({ log: NAME_FIELD, total: u32, offset: u32, bytes: codec.bytes(u32) }),
 };
 const DECLARED = union(u8, OPERATIONS);
 
@@ -134,12 +128,11 @@ export interface AppendToStream {
   readonly at: number;
   readonly origin: number;
   readonly closes: boolean;
-  readonly records: readonly Uint8Array[];
+  readonly records: NewRecords;
 }
 
 export type StreamOperation = codec.ValueOf<typeof DECLARED> | AppendToStream;
 export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERATION.create }>;
-export type Part = Extract<StreamOperation, { kind: typeof STREAM_OPERATION.part }>;
 
 /** A stream with which a fork shares the records before `endIndex`. */
 const ANCESTOR = struct({ id: u64, endIndex: u64 });
@@ -180,15 +173,15 @@ export function mediaTypeOf(contentType: string): string {
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 
 export const isStreamKind = (kind: number): kind is StreamOperation['kind'] =>
-  kind >= STREAM_OPERATION.create && kind <= STREAM_OPERATION.part;
+  kind >= STREAM_OPERATION.create && kind <= STREAM_OPERATION.retain;
 
 export const isStreamOperation = (operation: { readonly kind: number }): operation is StreamOperation =>
   isStreamKind(operation.kind);
 
-export function encodeStreamOperation(operation: StreamOperation): Uint8Array {
+export function encodeStreamOperation(operation: StreamOperation, memory: number | Buffer = 256): Uint8Array {
   if (operation.kind !== STREAM_OPERATION.append) return DECLARED.encode(operation);
   const { producer, records } = operation;
-  const writer = new ByteWriter(records.reduce((sum, { length }) => sum + 4 + length, 160));
+  const writer = new ByteWriter(memory);
   writer.u8(operation.kind);
   writer.ascii(operation.log);
   writer.ascii(operation.mediaType);
@@ -203,16 +196,6 @@ export function encodeStreamOperation(operation: StreamOperation): Uint8Array {
   writer.u8(Number(operation.closes));
   RECORDS.write(writer, records);
   return writer.written();
-}
-
-/** The commands that carry an encoded operation of any length. */
-export function encodeParts(log: string, operation: Uint8Array): Uint8Array[] {
-  const parts: Uint8Array[] = [];
-  for (let offset = 0; offset < operation.length; offset += PART_BYTES) {
-    const bytes = operation.subarray(offset, offset + PART_BYTES);
-    parts.push(encodeStreamOperation({ kind: STREAM_OPERATION.part, log, total: operation.length, offset, bytes }));
-  }
-  return parts;
 }
 
 /** Reads what follows the kind. */

@@ -40,15 +40,24 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 
 /** A run, and where it lies. */
 const EXTENT = struct({ pack: u64, offset: u32, ...RUN });
-export type Extent = codec.ValueOf<typeof EXTENT>;
+/** In place of a pack: the records were in the tail when a body came, and wait in memory to be packed. */
+export const IN_MEMORY = 0;
+export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
 
 /** The state keeps very many extents, and an object that a literal has made takes less memory. */
 function readExtent(reader: ByteReader): Extent {
   const { pack, offset, firstIndex, count, bytes, oldestMillis } = EXTENT.read(reader);
-  return { pack, offset, firstIndex, count, bytes, oldestMillis };
+  const extent = { pack, offset, firstIndex, count, bytes, oldestMillis };
+  return pack === IN_MEMORY ? { ...extent, records: reader.raw(bytes) } : extent;
 }
 
-export const EXTENTS = list(u32, custom(readExtent, EXTENT.write));
+export const EXTENTS = list(
+  u32,
+  custom(readExtent, (writer, extent) => {
+    EXTENT.write(writer, extent);
+    if (extent.records !== undefined) writer.raw(extent.records);
+  }),
+);
 
 /** A run that has been copied into a new pack. */
 export const MOVE = struct({ ...LOG_IDENTITY, ...RUN });

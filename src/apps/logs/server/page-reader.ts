@@ -1,15 +1,24 @@
 /** Gets the records of a log, wherever they are: from the state machine, from the cache, or from the scribes. */
 import {
+  BLOB_BLOCK_BYTES,
   ByteReader,
   ByteWriter,
   isScriptoriumError,
-  PACK_BLOCK_BYTES,
   type PackStore,
   ScriptoriumError,
+  Semaphore,
 } from '../../../service.ts';
-import { decodePackedPage, namesExtents, PAGE_BYTES, type PackedPage, recordsOf } from '../format/packed-page.ts';
-import { encodeRead, type ReadQuery } from '../format/queries.ts';
-import { recordAfter, recordTime } from '../format/records.ts';
+import {
+  decodePackedPage,
+  isLong,
+  namesExtents,
+  PAGE_BYTES,
+  PART_BYTES,
+  type PackedPage,
+  recordsOf,
+} from '../format/packed-page.ts';
+import { decodePageHead, encodeRead, type PartQuery, type ReadQuery } from '../format/queries.ts';
+import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
 import { ticketedPage } from './ticketed-page.ts';
@@ -18,13 +27,13 @@ import { ticketedPage } from './ticketed-page.ts';
 const MAX_PACKED_READS = 16;
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
+const NOTHING = new Uint8Array(0);
 
 export class PageReader {
   readonly #packs: PackStore;
   readonly #cache: PackCache;
   readonly #barrier: LogHost['barrier'];
-  readonly #waiting: (() => void)[] = [];
-  #reading = 0;
+  readonly #reading = new Semaphore(MAX_PACKED_READS);
 
   constructor(packs: PackStore, barrier: LogHost['barrier']) {
     this.#packs = packs;
@@ -39,29 +48,42 @@ export class PageReader {
     const ticketed =
       query.ticketBytes === undefined ? null : await ticketedPage(this.#packs, decodePackedPage(answer)!, query);
     if (ticketed !== null) return ticketed;
-    if (this.#reading < MAX_PACKED_READS) this.#reading++;
-    else {
-      answer = null;
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    try {
-      return await this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask);
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#reading--;
-      else next();
-    }
+    if (!this.#reading.isFree) answer = null;
+    return await this.#reading.run(1, async () =>
+      this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (packed) => this.#assemble(packed, query)),
+    );
+  }
+
+  /** Resolves with the answer to a PART_QUERY. */
+  part({ log, id, index, offset }: PartQuery, ask: Ask): Promise<Uint8Array> {
+    const query = { log, from: index, sinceMillis: 0, limit: 1, waitMillis: 0 };
+    const read = async ({ extents: [extent], head }: PackedPage): Promise<Uint8Array | Failure> => {
+      const start = RECORD_HEADER_BYTES + offset;
+      if (decodePageHead(head).id !== id || extent?.firstIndex !== index || !isLong(extent) || start >= extent.bytes)
+        return NOTHING;
+      const reading = this.#packs.read(extent.pack, extent.offset + start, Math.min(PART_BYTES, extent.bytes - start));
+      return await reading.catch((error: unknown) => ({ pack: extent.pack, error }));
+    };
+    const askForExtents: Ask = (question) => ask(question).then((answer) => (namesExtents(answer) ? answer : NOTHING));
+    return this.#reading.run(1, async () =>
+      this.#resolve(await askForExtents(encodeRead(query)), query, askForExtents, read),
+    );
   }
 
   /** A pack may be emptied and deleted while it is read. It is only missing if the newest state still names it. */
-  async #resolve(first: Uint8Array, query: ReadQuery, ask: Ask): Promise<Uint8Array> {
+  async #resolve(
+    first: Uint8Array,
+    query: ReadQuery,
+    ask: Ask,
+    read: (packed: PackedPage) => Promise<Uint8Array | Failure>,
+  ): Promise<Uint8Array> {
     let failure: Failure | null = null;
     for (let answer = first; ; answer = await ask(encodeRead(query))) {
       const packed = decodePackedPage(answer);
       if (packed === null) return answer;
       const pack = failure?.pack;
       if (failure !== null && packed.extents.some((extent) => extent.pack === pack)) throw unreadable(query, failure);
-      const outcome = await this.#assemble(packed, query);
+      const outcome = await read(packed);
       if (outcome instanceof Uint8Array) return outcome;
       failure = outcome;
       await this.#barrier(BARRIER_MILLIS);
@@ -71,13 +93,15 @@ export class PageReader {
   async #assemble({ extents, head, tail }: PackedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
     const page = new PageBuilder(head, query);
     const wanted = extents.filter(({ firstIndex }) => firstIndex - page.start < query.limit);
-    for (const extent of wanted) this.#cache.readAhead(extent);
+    for (const extent of wanted) if (extent.records === undefined && !isLong(extent)) this.#cache.readAhead(extent);
     let end = 0;
     for (const extent of extents) {
       // Ending where an extent ends lets each page of a sequential reader be one read of a pack.
       if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
+      if (isLong(extent) && extent.oldestMillis >= query.sinceMillis) return page.announce(extent);
       try {
-        page.add(extent.firstIndex, recordsOf(extent, await this.#cache.read(extent)));
+        if (isLong(extent)) page.start = extent.firstIndex + 1;
+        else page.add(extent.firstIndex, recordsOf(extent, extent.records ?? (await this.#cache.read(extent))));
       } catch (error) {
         return { pack: extent.pack, error };
       }
@@ -132,6 +156,16 @@ class PageBuilder {
       end = recordAfter(records, end);
     this.#parts.push(records.subarray(at, end));
     this.bytes += end - at;
+  }
+
+  /** The page that has only the header of a long record. */
+  announce({ firstIndex, bytes, oldestMillis }: Extent): Uint8Array {
+    const header = new ByteWriter(RECORD_HEADER_BYTES);
+    header.u32(bytes - RECORD_HEADER_BYTES);
+    header.u64(oldestMillis);
+    this.start = firstIndex;
+    this.#parts.push(header.written());
+    return this.encode();
   }
 
   encode(): Uint8Array {
@@ -201,4 +235,4 @@ class PackCache {
 }
 
 /** The bytes are a view of the whole blocks that a scribe has sent. */
-const weightOf = ({ length }: Part): number => length + 2 * PACK_BLOCK_BYTES;
+const weightOf = ({ length }: Part): number => length + 2 * BLOB_BLOCK_BYTES;

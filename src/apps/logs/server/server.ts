@@ -1,8 +1,10 @@
 /** Serves the reads of named logs, on every worker. It never changes a log but by an operation. */
 
 import {
+  type BodyPolicy,
   type Caller,
   type Clock,
+  counter,
   type PackCatalog,
   ScriptoriumError,
   type Service,
@@ -11,7 +13,9 @@ import {
   type ServiceStatus,
   systemClock,
 } from '../../../service.ts';
+import { checkBody } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
+import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';
 import { namesExtents } from '../format/packed-page.ts';
 import {
   CHANGES_QUERY,
@@ -19,11 +23,12 @@ import {
   decodePageHead,
   decodeRead,
   encodeCatalogQuery,
+  PART_QUERY,
   type PageHead,
   QUERY,
   type ReadQuery,
 } from '../format/queries.ts';
-import { DUE, DUE_QUERY, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
+import { DUE, DUE_QUERY, STREAM_OPERATION } from '../format/streams.ts';
 import { ChangeNotifier } from './change-notifier.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
@@ -31,6 +36,7 @@ import { logsMetrics, logsStatus } from './status.ts';
 import { groupSummary, LogSummary, storageFigures } from './summary.ts';
 import { Evictor } from './tiers/evictor.ts';
 import { Packer } from './tiers/packer.ts';
+import { bodyPackBytesOf } from './tiers/packing.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 
@@ -39,6 +45,7 @@ const SWEEP_MILLIS = 1000;
 export const logsService: ServiceFactory = (worker) => new LogServer(logHost(worker));
 
 export class LogServer implements Service {
+  readonly bodies: BodyPolicy;
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #packer: Packer;
@@ -52,6 +59,15 @@ export class LogServer implements Service {
 
   constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
+    this.bodies = {
+      packBytes: bodyPackBytesOf(host.packing),
+      packMillis: host.packing.packMillis,
+      check: (command, body) =>
+        checkBody(
+          decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((operation) => bodyRecordsOf(operation) ?? []),
+          body,
+        ),
+    };
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);
     this.#evictor = new Evictor(host);
@@ -68,7 +84,11 @@ export class LogServer implements Service {
   }
 
   metrics(): readonly ServiceMetric[] {
-    return logsMetrics(this.#summary.status);
+    const sent = 'Packs that were sent to the scribes, because too few could assemble them.';
+    return [
+      ...logsMetrics(this.#summary.status),
+      counter('scriptorium_worker_sent_packs_total', sent, this.#packer.sentPacks),
+    ];
   }
 
   admit(bytes: number): string | null {
@@ -83,6 +103,8 @@ export class LogServer implements Service {
     switch (query[0]) {
       case QUERY.read:
         return this.#reads.read(decodeRead(query), caller);
+      case QUERY.part:
+        return this.#pages.part(PART_QUERY.decode(query), (read) => this.#host.read(read, caller.timeoutMillis));
       case GROUP_QUERY.offer:
         return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
       case QUERY.changes:
@@ -124,7 +146,7 @@ export class LogServer implements Service {
     const { readApplied, loggedMillis, sender } = this.#host;
     this.#isSweepPlanned = false;
     const { hasDeadlines, names } = DUE.decode(await readApplied(DUE_QUERY.encode(loggedMillis())));
-    const expire = (log: string) => sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.expire, log }), false);
+    const expire = (log: string) => sender.send({ kind: STREAM_OPERATION.expire, log });
     await Promise.all(names.map(expire));
     if (hasDeadlines) this.#planSweep();
   }

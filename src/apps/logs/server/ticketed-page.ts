@@ -1,11 +1,11 @@
 /** Decides whether a reader is sent to the scribes for a page, and for which extents. */
-import { PACK_BLOCK_BYTES, type PackRange, type PackStore } from '../../../service.ts';
-import { encodeTicketedPage, PAGE_BYTES, type PackedPage } from '../format/packed-page.ts';
+import { BLOB_BLOCK_BYTES, type PackRange, type PackStore } from '../../../service.ts';
+import { encodeTicketedPage, isLong, PAGE_BYTES, PART_BYTES, type PackedPage } from '../format/packed-page.ts';
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';
 
 /** Scribes send whole blocks. With extents below this size on average, a client would get mostly what it does not want. */
-const MIN_MEAN_BYTES = PACK_BLOCK_BYTES;
+const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
 
 /** Null if the worker is to deliver the records itself. */
 export async function ticketedPage(packs: PackStore, page: PackedPage, query: ReadQuery): Promise<Uint8Array | null> {
@@ -37,12 +37,23 @@ function wantedOf(
   return wanted;
 }
 
-/** Each has one extent, or a page's bytes at most. So several scribes share the work, and none holds up its log for long. */
+function rangesOf(extent: Extent): PackRange[] {
+  const { pack, offset, bytes, records } = extent;
+  const step = isLong(extent) ? PART_BYTES : bytes;
+  const length = records === undefined ? Math.ceil(bytes / step) : 0;
+  return Array.from({ length }, (_, at) => ({
+    pack,
+    offset: offset + at * step,
+    length: Math.min(step, bytes - at * step),
+  }));
+}
+
+/** Each has one range, or a page's bytes at most. So several scribes share the work, and none holds up its log for long. */
 function requestsFor(extents: readonly Extent[]): PackRange[][] {
   const requests: PackRange[][] = [];
   let bytes = Number.POSITIVE_INFINITY;
-  for (const { pack, offset, bytes: length } of extents) {
-    const inBlocks = length + 2 * PACK_BLOCK_BYTES;
+  for (const { pack, offset, length } of extents.flatMap(rangesOf)) {
+    const inBlocks = length + 2 * BLOB_BLOCK_BYTES;
     if (bytes + inBlocks > PAGE_BYTES) {
       requests.push([]);
       bytes = 0;

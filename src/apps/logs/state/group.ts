@@ -78,9 +78,15 @@ export class Group {
   }
 
   /** If the record is exhausted and due, lets `append` take it. One that is refused stays, and is due again later. */
-  moveDeadLetter(index: number, nowMillis: number, append: (deliveries: number) => boolean): boolean {
+  moveDeadLetter(
+    index: number,
+    nowMillis: number,
+    isSecondStep: boolean,
+    append: (deliveries: number) => boolean,
+  ): boolean {
     const record = this.#pending.get(index);
-    if (record === undefined || record.dueMillis > nowMillis || !this.#isExhausted(record)) return false;
+    if (record === undefined || !this.#isExhausted(record)) return false;
+    if (isSecondStep ? !record.isRefused : record.dueMillis > nowMillis) return false;
     this.#taken++;
     if (!append(record.deliveries)) {
       record.dueMillis = nowMillis + this.settings.ackMillis;

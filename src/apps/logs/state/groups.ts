@@ -1,6 +1,7 @@
 /** The consumer groups of all logs. A log without groups costs nothing here. */
 
 import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
+import type { NewRecords } from '../format/body.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   DELIVERY,
@@ -67,7 +68,8 @@ export class Groups {
         return done(group.receive(records, operation.max, token, context.timestampMillis) ? token : 0);
       }
       case GROUP_OPERATION.deadLetter:
-        return done(Number(this.#moveDeadLetter(group, operation, context)));
+      case GROUP_OPERATION.longDeadLetter:
+        return this.#moveDeadLetter(group, operation, context);
       case GROUP_OPERATION.skipTrimmed:
         return done(group.skipTrimmed(records));
       default:
@@ -171,14 +173,21 @@ export class Groups {
     return done(group.id);
   }
 
-  #moveDeadLetter(group: Group, { log, index, record }: MoveDeadLetter, context: EntryContext): boolean {
-    return group.moveDeadLetter(index, context.timestampMillis, (deliveries) => {
-      if (record === null || !this.#logs.ledger.admitsCopies) return false;
-      const asJson = this.#logs.streams.isJson(this.#logs.at(group.settings.deadLetter).id);
-      const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record }, asJson);
-      const append = { kind: OPERATION.append, fence: 0, at: 0, cursor: null, records: [letter] };
-      return this.#logs.apply({ ...append, log: group.settings.deadLetter }, context).status === STATUS.done;
+  #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
+    const [{ log, index }, { deadLetter }] = [operation, group.settings];
+    const append = (records: NewRecords): boolean =>
+      this.#logs.apply({ kind: OPERATION.append, log: deadLetter, fence: 0, at: 0, cursor: null, records }, context)
+        .status === STATUS.done;
+    let details: number[] = [];
+    const isMoved = group.moveDeadLetter(index, context.timestampMillis, 'records' in operation, (deliveries) => {
+      if ('records' in operation) return append(operation.records);
+      const { record: bytes } = operation;
+      const asJson = this.#logs.streams.isJson(this.#logs.at(deadLetter).id);
+      if (bytes === null) details = [deliveries, Number(asJson)];
+      if (bytes === null || !this.#logs.ledger.admitsCopies) return false;
+      return append([encodeDeadLetter({ log, group: group.name, index, deliveries, bytes }, asJson)]);
     });
+    return details.length === 0 ? done(Number(isMoved)) : { ...done(0), details };
   }
 
   /** A restored cluster's indexes leap. So its tokens are above all that were given out after the backup. */

@@ -22,13 +22,16 @@ export default function createNamedLogs(): StateMachine {
 export function namedLogsOf(table: LogTable): StateMachine {
   return {
     apply(command, context) {
-      const operations = decodeCommand(command);
-      table.ledger.source = { index: context.index, command };
+      const { index, body } = context;
+      const operations = decodeCommand(command, body?.length);
+      if (body !== undefined) table.ledger.noteBody(body, index);
+      table.ledger.source = { index, command, body };
       const answers = operations.map((operation) => table.apply(operation, context));
       table.ledger.source = null;
       return encodeAnswers(answers);
     },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
+    packOpened: (pack, context) => table.packOpened(pack, context),
     requiredServices: ['logs'],
     report: () => ({ logs: table.takeChanged() }),
     snapshot: () => table.snapshot(),
@@ -100,13 +103,16 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   if (from >= tail.firstIndex) return Buffer.concat([head, ...tail.read(from, limit, PAGE_BYTES)]);
   const extents: Extent[] = [];
   let position = records.positionOf(from);
-  let bytes = 0;
-  for (; position < records.extents.length && bytes < LISTED_BYTES && extents.length < MAX_LISTED_EXTENTS; position++) {
+  let [bytes, bytesInMemory] = [0, 0];
+  // A read by time may find nothing in the first extent, and must not end empty for that.
+  const wantsMore = (): boolean =>
+    extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
+  for (; position < records.extents.length && wantsMore(); position++) {
     const extent = records.ownPartOf(position);
     extents.push(extent);
     bytes += extent.bytes;
+    bytesInMemory += extent.records?.length ?? 0;
   }
-  // A read by time may find nothing in the first extent, and must not end empty for that.
   const reachesTail = position === records.extents.length && (bytes < PAGE_BYTES || extents.length === 1);
   return encodePackedPage(extents, head, reachesTail ? tail.read(tail.firstIndex, limit, PAGE_BYTES) : []);
 }

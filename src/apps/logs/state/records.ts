@@ -1,11 +1,12 @@
 /**
- * The records of one log: extents in packs, and then a tail in memory. The state machine cannot look into an extent. So
+ * The records of one log: extents, and then a tail in memory. The state machine cannot look into an extent. So
  * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
  * other log, until the leader has tidied it. An extent counts up to where the next one, or the tail, begins.
  */
 import type { ByteReader, ByteWriter } from '../../../service.ts';
-import { RECORD_HEADER_BYTES } from '../format/records.ts';
-import { type Cut, EXTENTS, type Extent, KEEP_ALL, RETENTION } from '../format/tiers.ts';
+import { type BodyRecords, MAX_RUN_BYTES } from '../format/body.ts';
+import { countOf, joined, RECORD_HEADER_BYTES, recordTime } from '../format/records.ts';
+import { type Cut, EXTENTS, type Extent, IN_MEMORY, KEEP_ALL, RETENTION } from '../format/tiers.ts';
 import { Extents } from './tiers/extents.ts';
 import type { Ledger } from './tiers/ledger.ts';
 import { comesFrom, Origins } from './tiers/origins.ts';
@@ -49,6 +50,41 @@ export class Records {
     }
     this.tail.append(record, timestampMillis);
     this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
+  }
+
+  /** Appends records that lie in the body of the command that is being applied. */
+  appendBody({ offset, runs }: BodyRecords, oldestMillis: number): void {
+    const { pack, offset: start } = this.#ledger.source!.body!;
+    let [firstIndex, at] = [this.tail.firstIndex, start + offset];
+    const add = (extent: Extent, replaced = 0): void => {
+      this.extents.replace(this.extents.length - replaced, this.extents.length, [extent]);
+      firstIndex = extent.firstIndex + extent.count;
+    };
+    // Cut by content alone: where the tail's buffers end differs between workers.
+    while (firstIndex < this.tail.nextIndex) {
+      const records = joined([...this.tail.read(firstIndex, Number.POSITIVE_INFINITY, MAX_RUN_BYTES / 4)]);
+      add({
+        pack: IN_MEMORY,
+        offset: 0,
+        firstIndex,
+        count: countOf(records),
+        bytes: records.length,
+        oldestMillis: recordTime(records, 0),
+        records,
+      });
+    }
+    for (const { count, bytes } of runs) {
+      const last = this.extents.length === 0 ? null : this.extents.at(this.extents.length - 1);
+      const goesOn =
+        last?.pack === pack && last.offset + last.bytes === at && last.firstIndex + last.count === firstIndex;
+      if (goesOn && last.oldestMillis === oldestMillis && last.bytes + bytes <= MAX_RUN_BYTES)
+        add({ ...last, count: last.count + count, bytes: last.bytes + bytes }, 1);
+      else add({ pack, offset: at, firstIndex, count, bytes, oldestMillis });
+      at += bytes;
+    }
+    this.#ledger.tailBytes -= this.tail.byteLength;
+    this.tail.truncatePrefix(firstIndex);
+    this.tail.restore(firstIndex, []);
   }
 
   /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its packs. */
@@ -134,6 +170,7 @@ export class Records {
     }
     if (!this.#covers(extent, { ...this.extents.at(start), bytes }, isSizeKnown)) return false;
     this.extents.replace(start, last + 1, [extent]);
+    this.#forgetOrigins();
     return true;
   }
 
@@ -154,7 +191,14 @@ export class Records {
     const old = this.extents.at(0);
     const dropped = firstIndex - old.firstIndex;
     const [count, bytes] = [old.count - dropped, old.bytes - skip];
-    if (old.pack !== pack || old.offset !== offset || dropped <= 0 || oldestMillis < old.oldestMillis) return;
+    if (
+      pack === IN_MEMORY ||
+      old.pack !== pack ||
+      old.offset !== offset ||
+      dropped <= 0 ||
+      oldestMillis < old.oldestMillis
+    )
+      return;
     if (skip < dropped * RECORD_HEADER_BYTES || bytes < count * RECORD_HEADER_BYTES) return;
     this.extents.replace(0, 1, [{ pack, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
   }
@@ -188,9 +232,15 @@ export class Records {
   #dropTail(firstIndex: number): void {
     const before = this.tail.byteLength;
     this.tail.truncatePrefix(firstIndex - 1);
-    this.origins?.dropBefore(firstIndex);
-    if (this.origins?.isEmpty === true) this.origins = null;
+    this.#forgetOrigins();
     this.#ledger.tailBytes -= before - this.tail.byteLength;
+  }
+
+  #forgetOrigins(): void {
+    if (this.origins === null) return;
+    const [firstIndex = this.tail.firstIndex] = this.extents.inMemory;
+    this.origins.dropBefore(firstIndex);
+    if (this.origins.isEmpty) this.origins = null;
   }
 }
 

@@ -1,5 +1,6 @@
 /** The rules of Durable Streams, over the logs of a table. */
-import { ByteReader, ByteWriter, MAX_ENTRY_BYTES } from '../../../service.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
+import { isInBody, isNone, type NewRecords } from '../format/body.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { NAME } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
@@ -15,11 +16,8 @@ import {
   type Fork,
   graceMillis,
   isOffsetOf,
-  isStreamKind,
   MAX_ANCESTORS,
   mediaTypeOf,
-  type Part,
-  readStreamOperation,
   type Settings,
   STREAM_OPERATION,
   STREAM_SETTINGS,
@@ -45,7 +43,7 @@ export interface StreamLogs {
   /** Whether memory has room for the records that a fork copies. */
   admitsCopies(): boolean;
   /** Creates the log if it is missing. */
-  append(name: string, records: readonly Uint8Array[], timeMillis: number): void;
+  append(name: string, records: NewRecords, timeMillis: number): void;
   /** Creates the log `name` with the records of `source` up to `lastIndex`. */
   fork(name: string, source: string, lastIndex: number): void;
   close(name: string): void;
@@ -63,7 +61,6 @@ export class Streams {
   readonly #expiring = new Set<Stream>();
   /** For each name, how many deleted streams of that name still have forks. */
   readonly #softDeleted = new Map<string, number>();
-  readonly #parts = new Parts();
 
   constructor(logs: StreamLogs) {
     this.#logs = logs;
@@ -71,11 +68,6 @@ export class Streams {
 
   apply(operation: StreamOperation, timeMillis: number): Answer {
     const name = operation.log;
-    if (operation.kind === STREAM_OPERATION.part) {
-      const whole = this.#parts.add(operation);
-      if (typeof whole !== 'string') return this.apply(whole, timeMillis);
-      return this.#answer(name, whole === 'bad' ? STREAM_STATUS.badParts : STATUS.done);
-    }
     if (operation.kind === STREAM_OPERATION.create) return this.#answer(name, this.#create(operation, timeMillis));
     const log = this.#logs.at(name);
     if (log.id === 0) return this.#answer(name, STREAM_STATUS[this.#absence(name)]);
@@ -121,9 +113,9 @@ export class Streams {
   }
 
   /** The answer if records that do not come by this protocol would break its rules. */
-  refusal({ id, isClosed }: Log, records: readonly Uint8Array[]): Answer | null {
+  refusal({ id, isClosed }: Log, records: NewRecords): Answer | null {
     if (isClosed) return { status: STREAM_STATUS.closed, value: 0 };
-    const isSound = !this.isJson(id) || records.every(isJson);
+    const isSound = !this.isJson(id) || (isInBody(records) ? records.isJson : records.every(isJson));
     return isSound ? null : { status: STREAM_STATUS.notJson, value: 0 };
   }
 
@@ -243,7 +235,7 @@ export class Streams {
   /** The status of an append to which its producer has no objection. */
   #check(operation: AppendToStream, log: Log, stream: Stream | undefined): number {
     const { producer, streamSequence, records, at, origin } = operation;
-    const onlyCloses = records.length === 0 && operation.closes;
+    const onlyCloses = isNone(records) && operation.closes;
     if (log.isClosed && (!onlyCloses || producer !== null)) return STREAM_STATUS.closed;
     const {
       id,
@@ -296,19 +288,16 @@ export class Streams {
     else this.#softDeleted.set(name, count);
   }
 
-  /** Yields the number of streams with the parts of an unfinished operation, and then each of them. */
+  /** Yields the number of streams, and then each of them. */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(4);
     head.u32(this.#streams.size);
-    head.raw(this.#parts.received);
     yield head.written();
     for (const stream of this.#streams.values()) yield stream.encode();
   }
 
   restore(next: () => Uint8Array): void {
-    const head = new ByteReader(next());
-    const count = head.u32();
-    this.#parts.received = new Uint8Array(head.rest());
+    const count = new ByteReader(next()).u32();
     for (let left = count; left > 0; left--) this.#add(Stream.decode(next()));
   }
 }
@@ -316,42 +305,6 @@ export class Streams {
 /** A producer must learn that its append is stored, or that it was replaced, even if the stream was closed since. */
 const outranksClosure = ([status]: Objection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
-
-const MAX_OPERATION_BYTES = 4 * MAX_ENTRY_BYTES;
-const NOTHING = new Uint8Array(0);
-
-/**
- * Joins the parts of an operation that is longer than a command. The stock producer of Durable Streams sends a batch when it
- * has passed a mebibyte, and stores nothing more after a refusal.
- */
-class Parts {
-  /** What has come of the operation. It is all the state. */
-  received: Uint8Array = NOTHING;
-
-  add({ log, total, offset, bytes }: Part): CreateStream | AppendToStream | 'incomplete' | 'bad' {
-    const before = offset === 0 ? NOTHING : this.received;
-    this.received = NOTHING;
-    if (offset !== before.length || offset + bytes.length > total || total > MAX_OPERATION_BYTES) return 'bad';
-    const joined = Buffer.concat([before, bytes]);
-    if (joined.length === total) return decode(joined, log) ?? 'bad';
-    this.received = joined;
-    return 'incomplete';
-  }
-}
-
-function decode(bytes: Uint8Array, log: string): CreateStream | AppendToStream | null {
-  try {
-    const reader = new ByteReader(bytes);
-    const kind = reader.u8();
-    if (!isStreamKind(kind)) return null;
-    const operation = readStreamOperation(kind, reader);
-    reader.end();
-    if (operation.log !== log || !('records' in operation)) return null;
-    return operation.records.every(({ length }) => length <= MAX_ENTRY_BYTES) ? operation : null;
-  } catch {
-    return null;
-  }
-}
 
 interface Parentage {
   readonly sourceId: number;

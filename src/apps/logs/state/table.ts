@@ -1,6 +1,7 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
 
 import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
+import { isInBody, type NewRecords } from '../format/body.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import {
   type Answer,
@@ -44,7 +45,7 @@ const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
 const MAX_CURSORS = 1000;
 
-const SNAPSHOT_VERSION = 2;
+const SNAPSHOT_VERSION = 3;
 const NO_CURSORS: Map<string, number> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
@@ -104,6 +105,11 @@ export class LogTable {
     return this.#names.from(name);
   }
 
+  /** See `StateMachine.packOpened`. */
+  packOpened(pack: number, { index }: EntryContext): void {
+    if (this.ledger.openForBodies(pack, index)) this.#changed ??= new Set();
+  }
+
   apply(operation: Operation, context: EntryContext): Answer {
     const { index, timestampMillis } = context;
     this.#changed ??= new Set();
@@ -156,11 +162,15 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
-    return { status: STATUS.done, value: nextIndex };
+    const wasCheckNeedless = isInBody(records) && records.isJson && !this.streams.isJson(log.id);
+    return wasCheckNeedless
+      ? { status: STATUS.done, value: nextIndex, details: [1] }
+      : { status: STATUS.done, value: nextIndex };
   }
 
-  #store(log: Log, records: readonly Uint8Array[], timestampMillis: number): void {
-    for (const record of records) log.records.append(record, timestampMillis);
+  #store(log: Log, records: NewRecords, timestampMillis: number): void {
+    if (isInBody(records)) log.records.appendBody(records, timestampMillis);
+    else for (const record of records) log.records.append(record, timestampMillis);
     this.streams.renew(log, timestampMillis);
   }
 

@@ -1,4 +1,4 @@
-/** A snapshot of the Redis engine: a block with the abilities of the server that made it, then its state in the format RDB. */
+/** A snapshot of the Redis engine: a line with the abilities of the server that made it, then its state in the format RDB. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +13,7 @@ export async function* snapshotOf(
   state: AsyncIterable<Uint8Array>,
   capabilities: string,
 ): AsyncGenerator<Uint8Array, void> {
-  yield Buffer.from(capabilities);
+  yield Buffer.from(`${capabilities}\n`);
   yield* state;
 }
 
@@ -23,9 +23,20 @@ export async function* stateIn(
   capabilities: string,
 ): AsyncGenerator<Uint8Array, void> {
   let isFirst = true;
+  for await (const part of partsOf(snapshot)) {
+    if (isFirst) checkCapabilities(capabilities, part, 'the snapshot');
+    else yield part;
+    isFirst = false;
+  }
+}
+
+/** The first line, and then the rest. All blocks of a stored snapshot but the last are full, so the first has that line. */
+async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  let isFirst = true;
   for await (const block of snapshot) {
-    if (isFirst) checkCapabilities(capabilities, block, 'the snapshot');
-    else yield block;
+    const end = isFirst ? block.indexOf(0x0a) : -1;
+    if (isFirst) yield block.subarray(0, Math.max(0, end));
+    yield block.subarray(end + 1);
     isFirst = false;
   }
 }
@@ -97,7 +108,7 @@ export async function rdbIn(backup: {
   const { machine } = backup.snapshot;
   if (machine !== ENGINE_NAME)
     throw new ScriptoriumError('BAD_OPTION', `this is a backup of ${machine}; only one of the Redis engine has an RDB`);
-  const blocks = backup.blocks()[Symbol.asyncIterator]();
+  const blocks = partsOf(backup.blocks());
   const { value: first = [] } = await blocks.next();
-  return { capabilities: Buffer.from(first).toString(), blocks: { [Symbol.asyncIterator]: () => blocks } };
+  return { capabilities: Buffer.from(first).toString(), blocks };
 }

@@ -6,7 +6,7 @@ export const HTTP_LIMITS = {
   targetBytes: 4096,
   /** Names and values of all headers of a request. */
   headerBytes: 16 * 1024,
-  bodyBytes: 4 * MIB,
+  bodyBytes: 16 * MIB,
   /** All bodies that have arrived, in part or whole, and are not answered. */
   bufferedBytes: 64 * MIB,
   /** All responses that wait for their clients. Beyond this, those who have stalled for a tick lose their connections. */

@@ -56,6 +56,10 @@ export class TypedMachine implements StateMachine {
     });
   }
 
+  packOpened(pack: number, entry: EntryContext): void {
+    this.#parts.logs.packOpened(pack, entry);
+  }
+
   skipped(entry: EntryContext): void {
     this.#hasApplied = true;
     this.#commands.skipped(entry);

@@ -13,7 +13,7 @@ const options = {
 };
 
 /** What the logs of a scribe are for. */
-const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : 'an object'})`;
+const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : "not a cluster's"})`;
 const MAX_LOGS = 20;
 
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {

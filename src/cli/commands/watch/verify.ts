@@ -3,7 +3,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { compareLogs } from '../../../ops/operator/control/compare-logs.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import { verifyPacks } from '../../../ops/operator/offline/offline-packs.ts';
+import { verifyBlobs } from '../../../ops/operator/offline/offline-packs.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, filePath } from '../../options/options.ts';
 import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
@@ -22,8 +22,8 @@ const options = {
 async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
   const found = await inspectJournal(directory, 0);
   const { verdict, report, failure, damage } = found;
-  const packs =
-    found.identity === null ? { held: 0, damaged: [] } : await verifyPacks(directory, found.identity.clusterId);
+  const blobs =
+    found.identity === null ? { held: 0, damaged: [] } : await verifyBlobs(directory, found.identity.clusterId);
   const place = failure?.file === undefined ? {} : { file: failure.file, offset: failure.offset };
   if (asJson)
     printJson({
@@ -35,12 +35,12 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
       rebuiltBlocks: report.rebuiltBlocks,
       batches: report.batches,
       blocks: report.blocks,
-      ...(packs.held > 0 && { packs }),
+      ...(blobs.held > 0 && { blobs }),
     });
   else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
-  if (!asJson && packs.held > 0) print(`${packs.held} packs read; damaged: ${packs.damaged.join(', ') || 'none'}`);
+  if (!asJson && blobs.held > 0) print(`${blobs.held} blobs read; damaged: ${blobs.damaged.join(', ') || 'none'}`);
   // Some damaged blocks are harmless. Report a fault only if log entries are lost or a block header had to be rebuilt.
-  return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && packs.damaged.length === 0;
+  return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
 }
 
 async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {

@@ -1,13 +1,16 @@
 /**
- * Carries out what plan.ts and headroom.ts decide: drops the start of the log and old snapshots, and tells how much of the
+ * Carries out what plan.ts decides: drops the start of the log and old snapshots, and tells how much of the
  * disk the log must leave. It never drops an entry unless a whole, proven snapshot on the same disk covers it (R24).
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { EntryId, Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
+import type { ObjectStore, ProvenSnapshot } from '../../../storage/blobs/object-store.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
 import type { Journal } from '../../../storage/journal.ts';
 import { CLUSTER_SUBLOG, type SublogState } from '../../../storage/journal-types.ts';
-import type { ObjectStore, ProvenSnapshot } from '../../../storage/objects/object-store.ts';
+import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
+import type { BlobStore } from '../blobs/store.ts';
 import type { ScribeDriver } from '../driver.ts';
 import type { JournalStore } from '../log-store.ts';
 import type { ScribeMetrics } from '../metrics.ts';
@@ -17,6 +20,8 @@ import { type KeptSnapshot, needless, nextStart, type RetentionFacts, type Unarc
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
 const MEASURE_SEGMENTS = 1 / 8;
+/** Of a piece of a body that is in use, only so much counts towards the next snapshot: that frees none of it, and no replay reads it. */
+const MAX_COUNTED_BYTES = 64 * 1024;
 /** A plan costs more than a large append. So a log that grows fast is planned for only this often. */
 const PLAN_MILLIS = 100;
 
@@ -29,8 +34,7 @@ export interface LogStartParts {
   readonly holds: Holds;
   readonly archive: Unarchived;
   readonly clock: Pick<Clock, 'wallMillis'>;
-  /** Free space that the next packs need. */
-  packBytes(): number;
+  blobs(): BlobStore;
 }
 
 interface Kept extends KeptSnapshot {
@@ -39,7 +43,7 @@ interface Kept extends KeptSnapshot {
 
 // Decides when a disk is short of space, and how much of it the log must leave to the snapshot that will free it.
 
-/** Always left: for a small snapshot, and for the entries with which a leader begins or members are changed. */
+/** Always left: for a small snapshot, and as much in the journal for the entries with which a leader begins or members are changed. */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /** Dropping less log than this frees nothing worth a snapshot. Such a log may grow, or no data could be removed. */
 const MIN_LOG_SEGMENTS = 1 / 8;
@@ -47,7 +51,7 @@ const MIN_LOG_SEGMENTS = 1 / 8;
 const GROWTH = 1 / 4;
 
 interface DiskFacts {
-  /** Free space in the file system and in the journal's free segments; infinite if it is not known. */
+  /** Free space in the file system, in the reserve and in the journal's free segments; infinite if it is not known. */
   readonly freeBytes: number;
   readonly segmentBytes: number;
   /** True if the journal has failed to get another segment. */
@@ -72,17 +76,13 @@ export const wantsSnapshot = (disk: DiskFacts): boolean =>
   (isShortOfSpace(disk) || crowdsOutPacks(disk)) &&
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
-/** What commands must leave free, as bytes for `Journal.admits`, which takes that space from the file system. */
-export function headroomOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
-  const minBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
-  const expectedBytes = minBytes + snapshotBytes + GROWTH * logBytes;
-  const isAmple = freeBytes > 2 * expectedBytes + 16 * segmentBytes;
-  return isAmple || logBytes < MIN_LOG_SEGMENTS * segmentBytes ? minBytes : admittedAs(expectedBytes, segmentBytes);
+/** The space to set aside for the next snapshot. While there is plenty, it only guards against others who fill the disk. */
+export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
+  const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
+  if (logBytes < MIN_LOG_SEGMENTS * segmentBytes) return stepBytes;
+  const expectedBytes = stepBytes * Math.ceil(1 + (snapshotBytes + GROWTH * logBytes) / stepBytes);
+  return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
-
-/** `admits` counts on half of each further segment, because batches may be large. Blocks of snapshots fill them. */
-const admittedAs = (bytes: number, segmentBytes: number): number =>
-  Math.ceil(Math.max(Math.min(bytes, 0.9 * segmentBytes), bytes / 2));
 
 /** What packs must leave free: so much that the log can go on, and is not short of space. */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
@@ -94,6 +94,12 @@ export class LogStart {
   /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
   #told: ProvenSnapshot | null = null;
   #isJournalBehind = false;
+  #durableTicket = 0;
+  #isKeeping = false;
+  /** Set while the log's start is planned just after the bodies before this snapshot were kept, as far as they could be. */
+  #keptFor: Kept | null = null;
+  #isReserving = false;
+  #isReserveShort = false;
   #plannedAt = 0;
   #plannedMillis = 0;
   #measuredAt = 0;
@@ -107,25 +113,26 @@ export class LogStart {
     const disk = this.#disk();
     const { archived } = this.#parts.archive;
     return {
-      logBytesSinceSnapshot: disk.logBytes,
+      logBytesSinceSnapshot: Math.max(0, disk.logBytes - this.#uncountedBytes),
       isShortOfSpace: wantsSnapshot(disk),
       ...(Number.isFinite(archived) && { archivedIndex: archived }),
     };
   }
 
-  /** False if an object of this size cannot fit. The journal counts on half of each segment; objects fill them. */
+  /** False if an object of this size cannot fit. */
   hasSpaceFor(bytes: number): boolean {
-    return this.#parts.journal.admits(1, Math.ceil(bytes / 2));
+    return bytes <= this.#disk().freeBytes;
   }
 
-  /** How many of the file system's `freeBytes` packs may take. Negative if the log needs more than there is. */
+  /** How many bytes packs may take if the file system has `freeBytes`. Negative if the log needs more than there is. */
   headroomForPacks(freeBytes: number): number {
-    const { segmentBytes, freeSegments } = this.#parts.journal.stats();
-    return freeBytes - Math.max(0, reserveOf(this.#disk()) - freeSegments * segmentBytes);
+    const disk = this.#disk(freeBytes);
+    return disk.freeBytes - reserveOf(disk);
   }
 
-  /** Call this when journal records have become durable. */
-  durable(): void {
+  /** Call this when journal records have become durable, with the last one's ticket if it is known. */
+  durable(ticket = 0): void {
+    this.#durableTicket = Math.max(this.#durableTicket, ticket);
     const { position } = this.#parts.log.sizes;
     if (position - this.#measuredAt >= MEASURE_SEGMENTS * this.#segmentBytes) {
       this.#measuredAt = position;
@@ -143,34 +150,90 @@ export class LogStart {
     this.#plannedAt = log.sizes.position;
     this.#plannedMillis = this.#parts.clock.wallMillis();
     const disk = this.#disk();
-    log.headroomBytes = headroomOf(disk);
+    this.#reserve(disk);
     const before = this.#facts(disk);
     // The snapshot at the start also tells the core its configuration, which it may have lost with an earlier copy.
     const start = nextStart(before) ?? before.snapshots.findLast((it) => it.isWhole && it.index === before.logStart);
-    if (start !== undefined && start.proven.id !== this.#told?.id && start.index >= this.#toldIndex) {
+    if (
+      start !== undefined &&
+      start.proven.id !== this.#told?.id &&
+      start.index >= this.#toldIndex &&
+      this.#hasKept(start)
+    ) {
       this.#told = start.proven;
+      this.#parts.blobs().scanner.skipTo(start.index);
       driver.step({ kind: 'snapshot', snapshot: start.proven.snapshot });
+      if (!start.isReached) this.#parts.blobs().missed();
     }
     const after = this.#facts(disk);
-    this.#isJournalBehind = after.logStart < this.#toldIndex;
+    this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableTicket < log.startTicket;
     if (!this.#isJournalBehind) for (const { proven } of needless(after)) store.drop(proven.id);
+  }
+
+  /**
+   * The bodies in the log are kept before it is dropped. A snapshot is proven only when a quorum has done that, so a scribe that
+   * has no room to do it goes on.
+   */
+  #hasKept(start: Kept): boolean {
+    const [{ index, isReached }, { scanner }] = [start, this.#parts.blobs()];
+    if (this.#isKeeping) return false;
+    if ((this.#keptFor?.index === index && this.#keptFor.isReached === isReached) || !scanner.needsLog(index))
+      return true;
+    this.#isKeeping = true;
+    const end = (goesOn: boolean): void => {
+      [this.#isKeeping, this.#keptFor] = [false, start];
+      if (goesOn) this.moveUp();
+      this.#keptFor = null;
+    };
+    scanner
+      .scan(isReached ? index : undefined)
+      .finally(() => scanner.keep())
+      .then(
+        () => end(true),
+        (error: unknown) => end(codeOf(error) === 'NO_SPACE'),
+      );
+    return false;
+  }
+
+  /** Commands wait while there is no room for the snapshot that is to follow them. */
+  #reserve(disk: DiskFacts): void {
+    const { journal, log, store, metrics, blobs } = this.#parts;
+    const { folder } = store.files;
+    const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
+    const bytes = store.unproven.length > 0 ? minBytes : snapshotReserveOf(disk);
+    const waits = this.#isReserveShort && bytes > Math.max(minBytes, folder.reservedBytes);
+    log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
+    if ((metrics.freeBytes ?? Number.POSITIVE_INFINITY) < bytes - folder.reservedBytes + (disk.packBytes ?? 0))
+      journal.giveUpFreeSegments();
+    if (this.#isReserving || bytes === folder.reservedBytes || blobs().objects.arriving.size > 0) return;
+    this.#isReserving = true;
+    void folder.reserve(bytes).then((isDone) => {
+      [this.#isReserving, this.#isReserveShort] = [false, !isDone];
+    });
+  }
+
+  get #uncountedBytes(): number {
+    const { files, newest } = this.#parts.store;
+    return files.kept
+      .runsAfter(newest?.id.index ?? 0)
+      .reduce((sum, { blocks }) => sum + Math.max(0, blocks * BLOB_BLOCK_BYTES - MAX_COUNTED_BYTES), 0);
   }
 
   get #toldIndex(): Index {
     return this.#told?.snapshot.id.index ?? 0;
   }
 
-  #disk(): DiskFacts {
-    const { journal, log, store, metrics } = this.#parts;
+  #disk(freeBytes = this.#parts.metrics.freeBytes ?? Number.POSITIVE_INFINITY): DiskFacts {
+    const { journal, log, store } = this.#parts;
     const { segmentBytes, freeSegments, shortage } = journal.stats();
     const { newest } = store;
     return {
-      freeBytes: (metrics.freeBytes ?? Number.POSITIVE_INFINITY) + freeSegments * segmentBytes,
+      freeBytes: freeBytes + store.files.folder.reservedBytes + freeSegments * segmentBytes,
       segmentBytes,
       isFull: shortage === 'NO_SPACE',
       snapshotBytes: newest?.bytes ?? 0,
       logBytes: log.sizes.after(newest?.id.index ?? 0),
-      packBytes: this.#parts.packBytes(),
+      packBytes: this.#parts.blobs().packs.wantedBytes,
     };
   }
 
@@ -208,5 +271,5 @@ export class LogStart {
   }
 }
 
-const reaches = ({ tail, termRuns }: SublogState, { index, term }: EntryId): boolean =>
+export const reaches = ({ tail, termRuns }: SublogState, { index, term }: EntryId): boolean =>
   index <= tail.index && termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term === term;

@@ -198,9 +198,9 @@ export class Applier {
       for (const batch of this.#queue) {
         const wantsResults = this.#handlers.wantsResults(batch);
         if (batches.length > 0 && batch.swap !== undefined) break;
-        if (batches.length > 0 && (bytes + batch.bytes.length > RUN_BYTES || (wantsResults && wanted === MAX_WANTED)))
-          break;
-        bytes += batch.bytes.length;
+        const { length } = (batch.stub ?? batch).bytes;
+        if (batches.length > 0 && (bytes + length > RUN_BYTES || (wantsResults && wanted === MAX_WANTED))) break;
+        bytes += length;
         if (wantsResults) wanted++;
         batches.push(machineBatch(batch, wantsResults, this.#poison.skippedIn(batch.firstIndex, lastIndex(batch))));
       }

@@ -5,7 +5,6 @@ import type { Configuration, MachineCode } from '../../../core/types.ts';
 import { readBundles, storageOf, writeObject } from '../../../net/rpc/objects.ts';
 import type { Access } from '../../../net/security.ts';
 import { hasOwnIssuer, signCode, whyNotSigned } from '../../../net/tls/code-signature.ts';
-import { blocksOf } from '../../../wire/objects.ts';
 import type { Bundle } from '../../machine/code.ts';
 import { codeMissing } from '../../machine/programs/library.ts';
 import {
@@ -56,7 +55,7 @@ export async function storeBundle(place: BundlePlace, configuration: Configurati
     const message = `the bundle has ${bytes.length} bytes, and the limit is ${MAX_BUNDLE_BYTES}; import less`;
     throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });
   }
-  await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', blocksOf(bytes), meta, signal);
+  await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', [bytes], meta, signal);
 }
 
 async function signedBefore(place: BundlePlace, { hash }: Bundle): Promise<StoredBundle | null> {

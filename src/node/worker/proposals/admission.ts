@@ -18,8 +18,10 @@ const TIMEOUT_FACTOR = 1.6;
 export interface AdmissionParts {
   readonly clock: Clock;
   readonly outcomes: Outcomes;
-  /** Null if so many bytes may pass now; else why not. */
-  admit(bytes: number): string | null;
+  /** Null if commands of so many bytes may pass now, with a body of that length or none; else why not. */
+  admit(bytes: number, bodyBytes: number): string | null;
+  /** Such a body is not held: all commands would wait behind it, also those that fit. */
+  isFullFor(bodyBytes: number): boolean;
   propose(proposal: Proposal): void;
 }
 
@@ -47,7 +49,11 @@ export class Admission {
 
   propose(proposal: Proposal): void {
     if (this.#held.size === 0 && this.#admits(proposal)) this.#parts.propose(proposal);
-    else if (this.#heldBytes + this.#held.size * OVERHEAD_BYTES + proposal.bytes > MAX_HELD_BYTES)
+    else if (this.#cannotFit(proposal)) this.#refuse(proposal);
+    else if (
+      this.#held.size > 0 &&
+      this.#heldBytes + this.#held.size * OVERHEAD_BYTES + bytesOf(proposal) > MAX_HELD_BYTES
+    )
       this.#refuse(proposal);
     else this.#hold(proposal);
   }
@@ -64,16 +70,22 @@ export class Admission {
 
   resume(): void {
     for (const held of this.#held) {
-      if (!this.#admits(held.copy)) break;
+      const isAdmitted = this.#admits(held.copy);
+      if (!isAdmitted && !this.#cannotFit(held.copy)) break;
       this.#remove(held);
-      if (held.original.isWithdrawn === true) this.#refuse(held.original, 'its caller gave up');
+      if (!isAdmitted) this.#refuse(held.original);
+      else if (held.original.isWithdrawn === true) this.#refuse(held.original, 'its caller gave up');
       else this.#parts.propose(held.copy);
     }
   }
 
-  #admits({ bytes }: Proposal): boolean {
-    this.#why = this.#parts.admit(bytes);
+  #admits({ bytes, body }: Proposal): boolean {
+    this.#why = this.#parts.admit(bytes, body?.length ?? 0);
     return this.#why === null;
+  }
+
+  #cannotFit({ body }: Proposal): boolean {
+    return body !== undefined && this.#parts.isFullFor(body.length);
   }
 
   #hold(original: Proposal): void {
@@ -87,13 +99,13 @@ export class Admission {
     });
     const held = { original, copy: copyOf(original), cancelTimeout };
     this.#held.add(held);
-    this.#heldBytes += held.copy.bytes;
+    this.#heldBytes += bytesOf(held.copy);
   }
 
   #remove(held: Held): void {
     held.cancelTimeout();
     this.#held.delete(held);
-    this.#heldBytes -= held.copy.bytes;
+    this.#heldBytes -= bytesOf(held.copy);
   }
 
   #refuse(proposal: Proposal, why = this.#why): void {
@@ -101,15 +113,18 @@ export class Admission {
   }
 }
 
+const bytesOf = ({ bytes, body }: Proposal): number => bytes + (body?.length ?? 0);
+
 /** The memory of a proposal's entries is only lent. */
 function copyOf(proposal: Proposal): Proposal {
   const writer = new EntryWriter(proposal.bytes);
   proposal.write(writer);
-  const { count, section } = writer.take();
+  const [{ count, section }, { body }] = [writer.take(), proposal];
   return {
     count,
     bytes: section.length,
     evenIfFull: proposal.evenIfFull,
+    body: body && { length: body.length, pieces: body.pieces.map((piece) => Buffer.from(piece)) },
     timeoutMillis: 0,
     write: (target) => target.appendSection(section, count),
     settle: (settlement) => proposal.settle(settlement),

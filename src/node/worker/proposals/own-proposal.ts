@@ -1,5 +1,6 @@
 /** A proposal that a program makes by calling its own worker. The same object is proposed again after a refusal. */
 
+import type { Body } from '../../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../../wire/batch/entries.ts';
 import type { Call } from '../../client/calls.ts';
 import type { EncodedCommands } from '../../client/encoded-commands.ts';
@@ -28,6 +29,10 @@ export class OwnProposal implements Proposal {
 
   get bytes(): number {
     return this.commands.bytes;
+  }
+
+  get body(): Body | undefined {
+    return this.commands.body;
   }
 
   get evenIfFull(): boolean {

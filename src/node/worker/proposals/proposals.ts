@@ -4,18 +4,30 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type Index, lastIndex } from '../../../core/types.ts';
-import { BATCH_HEADROOM_BYTES, encodeBatchInPlace } from '../../../wire/batch/batch.ts';
-import { EntryWriter } from '../../../wire/batch/entries.ts';
+import { type Batch, type BulkKind, type Index, lastIndex, type PackRange } from '../../../core/types.ts';
+import {
+  BATCH_HEADROOM_BYTES,
+  type BatchPlace,
+  BULK_HEADROOM_BYTES,
+  encodeBatchInPlace,
+  encodeBulkInPlace,
+} from '../../../wire/batch/batch.ts';
+import type { Body } from '../../../wire/batch/bulk.ts';
+import { EntryWriter, PLACE_BYTES } from '../../../wire/batch/entries.ts';
+import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
+import { OpenPack, type PackLimits } from './open-pack.ts';
 
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
 
 /** Synthetic load may take this part of the queue. The rest is kept for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
+
+/** Commands share a batch until their bodies have so many bytes. The first of them waits for the bodies of all. */
+const ENOUGH_BODY_BYTES = 1024 * 1024;
 
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
@@ -30,6 +42,8 @@ export interface Proposal {
   readonly evenIfFull: boolean;
   /** True if no state machine is to see the entries. */
   readonly isSynthetic?: boolean;
+  /** The body of its one entry. Its memory is lent like that of the entry. */
+  readonly body?: Body | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
@@ -61,7 +75,20 @@ export class Outcomes {
   }
 }
 
+/** The content of a bulk batch, with room for the headers in front of it. */
+interface Bulk {
+  readonly content: Uint8Array;
+  readonly buffer: BatchBuffer | undefined;
+  /** Set for the first piece of a body: is told where that begins. */
+  placed?(place: PackRange): void;
+}
+
 interface Forming {
+  /** The pieces of bodies that are still to be logged, before the commands. */
+  readonly pieces: Bulk[];
+  bodyBytes: number;
+  /** True once its first piece is in the log. */
+  isBegun: boolean;
   readonly isSynthetic: boolean;
   readonly writer: EntryWriter;
   readonly buffer: BatchBuffer | undefined;
@@ -78,6 +105,9 @@ interface InFlight {
 }
 
 export class Proposals {
+  /** Those of the service that takes the bodies. */
+  packLimits: PackLimits = { packBytes: 0, packMillis: 0 };
+  readonly #pack = new OpenPack();
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
@@ -106,6 +136,16 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
+  /** Size of all that waits, or is not committed yet. */
+  get pendingBytes(): number {
+    return this.#queuedBytes + bytesOf(this.#uncommitted);
+  }
+
+  /** When the open pack is due to be closed; infinite while it cannot be. */
+  get packClosesAt(): number {
+    return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#pack.closesAt;
+  }
+
   /** True if a command could leave at once, were it not for synthetic load. */
   get hasSpaceForCommand(): boolean {
     if (this.#forming[0]?.isSynthetic === false) return false;
@@ -117,6 +157,7 @@ export class Proposals {
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
+    if (first.isBegun || first.bodyBytes >= ENOUGH_BODY_BYTES / 2) return 'full';
     return this.#forming.length > 1 || first.writer.byteLength + this.#lastBytes > this.#size.limitBytes
       ? 'full'
       : 'some';
@@ -133,9 +174,10 @@ export class Proposals {
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
-    const { bytes, isSynthetic = false } = proposal;
+    const { body, isSynthetic = false } = proposal;
+    const bytes = proposal.bytes + (body === undefined ? 0 : PLACE_BYTES);
     const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
-    if (this.#queuedBytes + bytes > bound) {
+    if (this.#queuedBytes + bytes + (body?.length ?? 0) > bound) {
       const queued = `${this.#queuedBytes} bytes are queued, the bound is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
@@ -144,9 +186,12 @@ export class Proposals {
     while (!isSynthetic && end > 0 && (this.#forming[end - 1] as Forming).isSynthetic) end--;
     let forming = end === 0 ? undefined : this.#forming[end - 1];
     const fits = forming?.isSynthetic === isSynthetic && forming.writer.byteLength + bytes <= this.#size.limitBytes;
-    if (forming === undefined || !fits) {
+    if (forming === undefined || !fits || forming.isBegun || forming.bodyBytes >= ENOUGH_BODY_BYTES) {
       const buffer = this.#memory?.forBatch();
       forming = {
+        pieces: [],
+        bodyBytes: 0,
+        isBegun: false,
         isSynthetic,
         writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
         buffer,
@@ -155,14 +200,77 @@ export class Proposals {
       };
       this.#forming.splice(end, 0, forming);
     }
+    const offset = forming.writer.byteLength;
     proposal.write(forming.writer);
+    if (body !== undefined) this.#addBody(forming, body, forming.writer.addPlace(offset));
     forming.proposals.push(proposal);
     this.#queuedBytes += bytes;
     this.#lastBytes = bytes;
   }
 
+  #addBody(forming: Forming, { length, pieces }: Body, fillIn: (place: PackRange) => void): void {
+    const copies = pieces.map((piece) => this.#copy(piece));
+    copies[0]!.placed = (place) => fillIn({ ...place, length });
+    forming.pieces.push(...copies);
+    forming.bodyBytes += sizeOf(pieces);
+    this.#queuedBytes += sizeOf(pieces);
+  }
+
+  #copy(bytes: Uint8Array): Bulk {
+    const buffer = this.#memory?.forBatch();
+    const end = BULK_HEADROOM_BYTES + bytes.length;
+    const content = (buffer?.allocate ?? Buffer.allocUnsafe)(end).subarray(BULK_HEADROOM_BYTES, end);
+    content.set(bytes);
+    return { content, buffer };
+  }
+
+  /** The batch that closes the open pack. The caller must append it, as it must that of `sealPlan`. */
+  sealPack(at: BatchPlace, now: number): Batch {
+    this.#pack.close();
+    return this.#sealBulk('body', at, { pack: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
+  }
+
+  sealPlan(pack: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
+    const proposal = { count: 1, bytes: 0, evenIfFull: true, timeoutMillis: 0, write() {}, settle };
+    return this.#sealBulk('plan', at, { pack, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
+  }
+
+  #sealPiece(forming: Forming, at: BatchPlace, now: number): Batch {
+    if (!forming.isBegun) this.#pack.begin(at.firstIndex, now, this.packLimits);
+    forming.isBegun = true;
+    const bulk = forming.pieces.shift()!;
+    const { data, sums } = pieceIn(bulk.content);
+    const place = this.#pack.take(data.length);
+    toggleSalt(sums, place.pack, blocksIn(place.offset));
+    bulk.placed?.(place);
+    this.#queuedBytes -= bulk.content.length;
+    return this.#sealBulk('body', at, place, bulk, now);
+  }
+
+  #sealBulk(
+    kind: BulkKind,
+    at: BatchPlace,
+    place: PackRange,
+    { content, buffer }: Bulk,
+    now: number,
+    proposals: readonly Proposal[] = [],
+  ): Batch {
+    const batch = encodeBulkInPlace(kind, at, place, content);
+    this.#uncommitted.push({ batch, buffer, proposals, encodedAt: now, committedAt: now });
+    return batch;
+  }
+
+  /** This worker has ceased to lead. The next leader's first entry closes the pack, so no later command may name it. */
+  resign(error: () => ScriptoriumError): void {
+    this.#pack.close();
+    if (this.#forming[0]?.isBegun === true) this.refuseForming(error);
+  }
+
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
+    const first = this.#forming[0] as Forming;
+    if (first.pieces.length > 0)
+      return { batch: this.#sealPiece(first, { term, firstIndex, timestampMillis }, now), queuedSince: first.since };
     const { isSynthetic, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
@@ -210,6 +318,7 @@ export class Proposals {
 
   /** True if `batch` is committed, and proposals wait for its results. */
   awaits(batch: Batch): boolean {
+    if (batch.place !== undefined) return false;
     for (const entry of this.#committed)
       if (entry.batch.firstIndex >= batch.firstIndex) return isSame(entry.batch, batch);
     return false;
@@ -219,11 +328,12 @@ export class Proposals {
   applied(batch: Batch, answered: Uint8Array | null): number | null {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
-    const results = batch.kind === 'synthetic' ? emptyResults(batch.count) : answered;
+    const results = batch.kind === 'command' ? answered : emptyResults(batch.count);
     if (results === null) return null;
     this.#committed.shift();
     entry.buffer?.applied(lastIndex(batch));
-    this.#size.applied(batch.bytes.length, results.length);
+    if (entry.proposals.length === 0) return entry.committedAt;
+    if (batch.place === undefined) this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
     const parts = entry.proposals.length === 1 ? [results] : splitResults(results, entry.proposals);
     this.#outcomes.applied += parts.length;

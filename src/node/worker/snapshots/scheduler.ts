@@ -60,6 +60,11 @@ export class SnapshotScheduler {
     this.#repeated.stop();
   }
 
+  /** Call this when the disks may be short of space. */
+  askSoon(): void {
+    this.#askedAt = null;
+  }
+
   /** For an operator: see `Snapshots.order`. */
   async takeNow(): Promise<Snapshot> {
     const { snapshotBytes, logBytes } = await this.#pollScribes();

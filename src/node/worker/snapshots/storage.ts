@@ -1,7 +1,10 @@
 /** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not proven is discarded. */
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { type Blocks, storageOf } from '../../../net/rpc/objects.ts';
+import { storageOf } from '../../../net/rpc/objects.ts';
+import { keepBodies } from '../../../net/rpc/packs.ts';
+import { withPeers } from '../../../net/rpc/peers.ts';
 import { type Described, discardSnapshot, markProven, storeSnapshot } from '../../../net/rpc/snapshots.ts';
+import type { Blocks } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { retentionOf } from '../options.ts';
 import type { RunningWorker } from '../running-worker.ts';
@@ -26,6 +29,10 @@ export class SnapshotStorage {
       if (adminCommands.isStateOutdated)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
+      // The snapshot may name bodies that are only in the log. Those from before this worker's start were kept for an earlier one.
+      const { lastBody } = worker.driver.tally;
+      if (lastBody !== null)
+        await withPeers(options.access, scribes, signal, (links) => keepBodies(links, quorum, lastBody));
       await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
       return snapshot;
     } catch (error) {

@@ -11,9 +11,9 @@ import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { crc32c } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
+import { copierOf, sizeOf } from '../../../wire/blob.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
-import { copierOf, sizeOf } from '../../../wire/pack.ts';
 import type { ArchiveKey } from './key.ts';
 
 export const HEAD_BYTES = 32;

@@ -1,10 +1,11 @@
 /** Uploads the packs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
 
+import { pause } from '../../../base/clock.ts';
 import { allEnded } from '../../../base/concurrency.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
-import { deadBy, type PackCatalog } from '../../../wire/pack.ts';
+import { deadBy, MAX_LATER_PACKS, type PackCatalog } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
@@ -12,6 +13,7 @@ import type { Listing } from '../plan/spans.ts';
 
 /** Each is in memory as a whole. */
 const PACKS_AT_ONCE = 3;
+const OPEN_PACK_MILLIS = 250;
 
 export interface PrerequisiteParts {
   readonly worker: WorkerContext;
@@ -49,7 +51,11 @@ export class Prerequisites {
 
   async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotPacks> {
     if (code !== null) await this.#putBundle(code);
-    await this.#learn(index, index);
+    // The snapshot may name bodies in a pack that still grows, and an archived object never changes.
+    for (await this.#learn(index, index); this.#table.isOpenAt(index); await this.#learn(index, index)) {
+      await pause(OPEN_PACK_MILLIS);
+      this.#parts.signal.throwIfAborted();
+    }
     const needed = { live: this.#table.liveAt(index), through: Math.min(index, this.#table.through) };
     await this.#putPacks(needed.live);
     return needed;
@@ -66,9 +72,10 @@ export class Prerequisites {
     const learn = async (): Promise<void> => {
       const catalog = await worker.livePacks(index, swappedAt);
       if (catalog === null) return;
-      const known = this.#table.through;
-      if (catalog.through <= known) return this.#table.learn(catalog, []);
-      const found = await scribes.packIds((deleted) => deleted.index <= since() || deleted.through <= known);
+      const table = this.#table;
+      const known = table.through;
+      if (!table.hasUnnoted(catalog)) return table.learn(catalog, []);
+      const found = await scribes.packIds((deleted) => deleted.index <= since() || !table.hasUnnoted(deleted));
       this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#packs : [])]);
     };
     const learning = this.#learning.then(learn);
@@ -103,7 +110,7 @@ export class Prerequisites {
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A pack's id is the index of the entry that opened it. If it was committed, then before the next one was opened. */
+/** A pack's id is the index of the entry that opened it. A segment that has bodies does not need their pack. */
 interface Pack {
   readonly id: number;
   /** No later entry has committed it. */
@@ -120,20 +127,35 @@ export class PackTable {
   /** In order of their ids. */
   #packs: Pack[] = [];
   #through = 0;
+  #open: readonly number[] = [];
 
-  /** Every pack up to this id that was ever committed is known, or was needless before the table began. */
+  /** Every pack up to this id that was ever committed is known, or is open, or was needless before the table began. */
   get through(): number {
     return this.#through;
   }
 
-  /** `found`: the ids of packs that exist, looked for after `catalog` was read. Needed only if its `through` has grown. */
+  /** Whether a pack that was opened up to this entry is still open. */
+  isOpenAt(index: Index): boolean {
+    return this.#open.some((id) => id <= index);
+  }
+
+  /** Whether the catalog may have closed packs that this table does not know. */
+  hasUnnoted({ through, open }: PackCatalog): boolean {
+    return through > this.#through || this.#open.some((id) => id <= through && !open.includes(id));
+  }
+
+  /** `found`: the ids of packs that exist, looked for after `catalog` was read. Needed only if that `hasUnnoted`. */
   learn(catalog: PackCatalog, found: Iterable<number>): void {
-    const added = [...new Set(found)].filter((id) => id > this.#through && id <= catalog.through);
-    for (const id of added.sort((one, other) => one - other)) {
-      const before = this.#packs.at(-1);
-      if (before !== undefined) before.committedBy = Math.min(before.committedBy, id);
-      this.#packs.push({ id, committedBy: catalog.index, deadFrom: NEVER });
+    const isNew = (id: number): boolean => (id > this.#through || this.#open.includes(id)) && id <= catalog.through;
+    const added = [...new Set(found)]
+      .filter((id) => isNew(id) && !catalog.open.includes(id))
+      .sort((one, other) => one - other);
+    for (const [position, id] of added.entries()) {
+      const committedBy = Math.min(catalog.index, added[position + MAX_LATER_PACKS] ?? NEVER);
+      this.#packs.push({ id, committedBy, deadFrom: NEVER });
     }
+    this.#packs.sort((one, other) => one.id - other.id);
+    this.#open = catalog.open;
     this.#through = Math.max(this.#through, catalog.through);
     const isDead = deadBy(catalog);
     for (const pack of this.#packs) if (isDead(pack.id)) pack.deadFrom = Math.min(pack.deadFrom, catalog.index);

@@ -5,7 +5,7 @@
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
+import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../../../core/types.ts';
 
 /** A segment is due when its first batch has waited so long, or when so many bytes wait. */
 const DUE_MILLIS = 900;
@@ -38,6 +38,8 @@ export class Tail {
   }
 
   add(batch: Batch): void {
+    // A new leader may have a stub from when it followed. The next batch shows the gap, which is read from the scribes.
+    if (isStub(batch)) return;
     const { length } = batch.bytes;
     const before = this.#waiting.at(-1);
     const isFull = this.#slabBytes > MAX_BYTES || this.#waiting.length >= MAX_BATCHES;

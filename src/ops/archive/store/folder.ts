@@ -4,7 +4,7 @@ import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
-import { syncFolder } from '../../../storage/packs/new-file.ts';
+import { syncFolder } from '../../../storage/blobs/new-file.ts';
 import { FileWriter } from './file-writer.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';

@@ -17,8 +17,9 @@ import {
 } from '../../../core/types.ts';
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
 import { freeBytes } from '../../../storage/device.ts';
-import { encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
-import { checkPiece, deadBy, piecesOf } from '../../../wire/pack.ts';
+import { encodeConfigurationBatch, encodeSkipBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
+import { piecesOf } from '../../../wire/blob.ts';
+import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
@@ -170,6 +171,8 @@ class Copy {
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
+  /** The bodies of the pack that is open at this point of the log. */
+  #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
 
@@ -227,12 +230,31 @@ class Copy {
     let done = 0;
     for await (const batches of route.log(start, this.#last, (ids) => this.#copyPacks(ids))) {
       for (const { swap } of batches) await this.#copyBundle(swap?.to);
+      if (this.#isCold) for (const batch of batches) await this.#gatherBody(batch);
       const last = batches.at(-1)!;
       if (last.term > this.#last.term) scribes.enterTerm(last.term);
       await scribes.append(batches.map((batch) => withMembers(batch, cluster)));
       [this.#last, this.#millis] = [{ index: lastIndex(last), term: last.term }, last.timestampMillis];
       options.progress?.('restoring the log', Math.min(1, ++done / total));
     }
+    await this.#putOpenPack();
+  }
+
+  /** Scribes ignore the bodies of cold packs, and the old archive has those of its last packs only in the log. */
+  async #gatherBody({ kind, place, bytes }: Batch): Promise<void> {
+    if (kind !== 'body' || place === undefined || place.length === 0) return;
+    if (place.pack !== this.#open?.id) await this.#putOpenPack();
+    // If the snapshot needs any bodies before this one, the pack has come with it.
+    this.#open ??= { id: place.pack, parts: [Buffer.alloc(place.offset)] };
+    this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
+  }
+
+  async #putOpenPack(): Promise<void> {
+    const [open, { own, signal }] = [this.#open, this.#parts.options];
+    this.#open = null;
+    if (open === null || this.#packs.has(open.id)) return;
+    await own?.archive.putPack(open.id, open.parts, signal);
+    this.#packs.add(open.id);
   }
 
   /** The first host decides for all. A pack's id is the index of the entry that opened it. */
@@ -256,15 +278,11 @@ class Copy {
 
   async #copyPack(id: number): Promise<undefined> {
     if (this.#packs.has(id) || this.#isDead(id)) return;
-    const { archive, cluster, scribes, options } = this.#parts;
+    const { archive, scribes, options } = this.#parts;
     if (this.#isCold && options.own === undefined) return; // the first host has done it
     const bytes = await archive.getPack(id, options.signal);
-    const name = { clusterId: cluster.clusterId, id };
-    async function* pieces() {
-      for (const piece of piecesOf(name, [bytes])) yield checkPiece(name, piece);
-    }
     if (this.#isCold) await options.own?.archive.putPack(id, [bytes], options.signal);
-    else await scribes.storePack({ ...name, size: bytes.length, pieces });
+    else await scribes.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
     this.#packs.add(id);
   }
 

@@ -6,7 +6,7 @@
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TEXT, TIME } from '../../../base/options.ts';
-import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
+import { type Batch, type EntryId, type Index, lastIndex, ORIGIN, type PackRange } from '../../../core/types.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../../net/rpc/option-rules.ts';
@@ -27,6 +27,8 @@ export interface CommittedCommand {
   /** The leader's timestamp in milliseconds since 1970. It never decreases. */
   readonly timestampMillis: number;
   readonly command: Uint8Array;
+  /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
+  readonly body?: PackRange | undefined;
 }
 
 /** The state after the entry `index`. It stands for all commands up to there. */
@@ -351,7 +353,13 @@ class CommandReader {
   #newRunner(): Runner {
     const apply = (command: Uint8Array, place: Omit<CommittedCommand, 'command'>): undefined => {
       if (place.index >= this.#from && place.timestampMillis >= this.#sinceMillis)
-        this.#commands.push({ ...place, command: new Uint8Array(command) });
+        this.#commands.push({
+          index: place.index,
+          term: place.term,
+          timestampMillis: place.timestampMillis,
+          ...(place.body && { body: place.body }),
+          command: new Uint8Array(command),
+        });
     };
     return new Runner({ apply, read: () => new Uint8Array(0) }, new CrashLocation());
   }

@@ -4,8 +4,9 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { Configuration } from '../../../core/types.ts';
+import { readBlob } from '../../../net/rpc/blobs.ts';
 import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import { type FoundPack, findPacks, listPacks, newestCatalog, readPack } from '../../../net/rpc/packs.ts';
+import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../../net/rpc/packs.ts';
 import { ask, askQuorum, failure, type Peer, withPeers } from '../../../net/rpc/peers.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { type Asked, askEach, withConnection } from '../../../net/rpc/status-queries.ts';
@@ -64,7 +65,7 @@ export function withHeldPacks<T>(
   const enough = voters.scribes.length - voters.quorum + 1;
   return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
-      void (await askQuorum(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'packsNoted')));
+      void (await askQuorum(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'noted')));
     await hold();
     const renewal = new PeriodicTask(RENEW_MILLIS, hold, () => {});
     return await use((index) => packsAt(links, enough, index, voters)).finally(() => renewal.stop());
@@ -125,9 +126,7 @@ export async function exportSnapshot(
         'scribes that were restarted or are full have deleted packs meanwhile; try again',
       );
     const { clusterId } = contacts;
-    const packs = found.map(({ id, size, sources }) => {
-      return { clusterId, id, size, pieces: () => readPack(sources, { clusterId, id }) };
-    });
+    const packs = found.map(({ id, size, sources }) => ({ id, size, pieces: () => readBlob(sources, id, size) }));
     const bundle = await bundleOf(snapshot, contacts, scribes);
     const blocks = readSnapshot.bind(null, contacts, scribes, snapshot);
     await writeSnapshotFile(path, clusterId, { snapshot, bundle, blocks, packs }, progress);

@@ -4,8 +4,9 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { chmod, chown, link, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
+import { BLOBS_FOLDER } from '../../../storage/blobs/folder.ts';
+import { syncFolder } from '../../../storage/blobs/new-file.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
-import { syncFolder } from '../../../storage/packs/new-file.ts';
 
 type Content = string | AsyncIterable<Uint8Array>;
 
@@ -21,7 +22,7 @@ export function makeDirectory(path: string): void {
 /** Removes the files of a journal, and its packs. What may be in a blank directory stays, and so does the directory, a possible mount point. */
 export async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path))
-    if (name !== 'lost+found' && name !== 'tls') await rm(join(path, name), { recursive: name === 'packs' });
+    if (name !== 'lost+found' && name !== 'tls') await rm(join(path, name), { recursive: name === BLOBS_FOLDER });
 }
 
 /** The permissions of a file that holds a secret. */

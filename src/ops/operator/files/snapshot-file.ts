@@ -6,28 +6,29 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
+import {
+  BLOB_BLOCK_BYTES,
+  blocksIn,
+  checked,
+  encodePiece,
+  MAX_PIECE_BLOCKS,
+  type Piece,
+  pieceBytesOf,
+  pieceIn,
+  toggleSalt,
+} from '../../../wire/blob.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { checkedBlocks, type SnapshotSource } from '../../../wire/checked-blocks.ts';
 import { MAX_META_BYTES } from '../../../wire/objects.ts';
-import {
-  checkPiece,
-  encodePiece,
-  MAX_PACKS,
-  MAX_PIECE_BYTES,
-  type PackName,
-  type PackProgress,
-  type PackSource,
-  type Piece,
-  withProgress,
-} from '../../../wire/pack.ts';
+import { MAX_PACKS, type PackProgress, type PackSource, withProgress } from '../../../wire/pack.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import { createFile } from './directories.ts';
 
 const MAGIC = Buffer.from('SSNAPSHT');
 /** A file without packs is written as it was before there were any. */
 const VERSION = 2;
-const VERSION_WITH_PACKS = 3;
+const VERSION_WITH_PACKS = 4;
 const LISTED_PACK_BYTES = 12;
 const HEAD_BYTES = 32;
 const MAX_MANIFEST_BYTES = 64 * 1024;
@@ -74,8 +75,15 @@ async function* encode(
     yield u32(block.length);
     yield block;
   }
-  for (const pack of withProgress(packs, progress))
-    for await (const piece of pack.pieces()) yield* withLength(encodePiece(piece));
+  for (const pack of withProgress(packs, progress)) {
+    let block = 0;
+    for await (const piece of pack.pieces()) {
+      const bytes = encodePiece(piece);
+      toggleSalt(pieceIn(bytes).sums, pack.id, block);
+      block += blocksIn(piece.data.length);
+      yield* withLength(bytes);
+    }
+  }
 }
 
 function encodeList(packs: readonly PackSource[]): Uint8Array {
@@ -107,9 +115,9 @@ function u32(value: number): Uint8Array {
 export async function readSnapshotFile(path: string, progress?: PackProgress): Promise<SnapshotFile> {
   await using file = await Cursor.open(path, 0);
   const { listed, ...head } = await readHead(file);
-  const { clusterId, snapshot } = head;
+  const { snapshot } = head;
   /** Reads a part of the file to check it, and returns how to read it again. */
-  const checked = async <T>(read: (from: Cursor) => AsyncIterable<T>): Promise<() => AsyncGenerator<T, void>> => {
+  const readOnce = async <T>(read: (from: Cursor) => AsyncIterable<T>): Promise<() => AsyncGenerator<T, void>> => {
     const { position } = file;
     for await (const _ of read(file));
     return async function* () {
@@ -117,10 +125,10 @@ export async function readSnapshotFile(path: string, progress?: PackProgress): P
       yield* read(again);
     };
   };
-  const blocks = await checked((from) => checkedBlocks(snapshot, path, readBlocks(from, snapshot.blocks)));
+  const blocks = await readOnce((from) => checkedBlocks(snapshot, path, readBlocks(from, snapshot.blocks)));
   const packs: PackSource[] = [];
   for (const { id, size } of withProgress(listed, progress))
-    packs.push({ clusterId, id, size, pieces: await checked((from) => readPieces(from, { clusterId, id }, size)) });
+    packs.push({ id, size, pieces: await readOnce((from) => readPieces(from, id, size)) });
   if (!(await file.isAtEnd())) throw damaged(path, 'bytes follow its end');
   return { ...head, blocks, packs };
 }
@@ -129,16 +137,21 @@ async function* readBlocks(file: Cursor, blocks: number): AsyncGenerator<Uint8Ar
   for (let block = 0; block < blocks; block++) yield await file.takeWithLength(SNAPSHOT_BLOCK_BYTES, `block ${block}`);
 }
 
-async function* readPieces(file: Cursor, name: PackName, size: number): AsyncGenerator<Piece, void> {
+async function* readPieces(file: Cursor, id: number, size: number): AsyncGenerator<Piece, void> {
   for (let offset = 0; offset < size; ) {
-    const bytes = await file.takeWithLength(MAX_PIECE_BYTES, `a piece of pack ${name.id}`);
+    const bytes = await file.takeWithLength(
+      pieceBytesOf(Math.min(MAX_PIECE_BLOCKS, blocksIn(size - offset))),
+      `a piece of pack ${id}`,
+    );
     let piece: Piece;
     try {
-      piece = checkPiece(name, bytes);
+      piece = pieceIn(bytes);
+      toggleSalt(piece.sums, id, offset / BLOB_BLOCK_BYTES);
+      checked(piece, `pack ${id}`);
     } catch (error) {
       throw damaged(file.path, (error as Error).message);
     }
-    if (piece.offset !== offset || piece.size !== size) throw damaged(file.path, `pack ${name.id} is out of order`);
+    if (bytes.length === 0) throw damaged(file.path, `pack ${id} has an empty piece`);
     yield piece;
     offset += piece.data.length;
   }

@@ -1,5 +1,4 @@
 /** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
-import { protocolOfServer } from '../../../net/status/protocols.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../../wire/protocols.ts';
 import { CLUSTER, type Facts, idOf, serversIn } from './facts.ts';
 import type { Found } from './findings.ts';
@@ -14,10 +13,10 @@ function goingBack({ cluster: { configuration } }: Facts, newest: number): strin
 
 export function checkProtocols(facts: Facts): readonly Found[] {
   const servers = serversIn(facts);
-  const newest = Math.max(...servers.map(protocolOfServer));
-  const older = servers.filter((server) => protocolOfServer(server) < newest);
+  const newest = Math.max(...servers.map(({ host }) => host.protocol));
+  const older = servers.filter((server) => server.host.protocol < newest);
   if (older.length === 0) return [];
-  const names = older.map((server) => `${idOf(server)} ${protocolOfServer(server)}`).join(', ');
+  const names = older.map((server) => `${idOf(server)} ${server.host.protocol}`).join(', ');
   const what = `not all servers speak protocol ${newest} (${names}); ${goingBack(facts, newest)}`;
   return [{ code: 'mixed-protocols', where: CLUSTER, what }];
 }
@@ -27,10 +26,10 @@ export function describeVersions(facts: Facts): readonly string[] {
   const servers = serversIn(facts);
   const ids = new Map<string, string[]>();
   for (const server of servers) {
-    const version = `${server.host.version}, protocol ${protocolOfServer(server)}`;
+    const version = `${server.host.version}, protocol ${server.host.protocol}`;
     ids.set(version, [...(ids.get(version) ?? []), idOf(server)]);
   }
-  const newest = Math.max(...servers.map(protocolOfServer));
+  const newest = Math.max(...servers.map(({ host }) => host.protocol));
   const lines = [...ids].map(([version, names]) => `version of ${names.join(', ')}: ${version}`);
   return newest > PROTOCOL_MIN ? [...lines, goingBack(facts, newest)] : lines;
 }

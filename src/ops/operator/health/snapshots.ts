@@ -30,10 +30,7 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
 
 const describe = (objects: ObjectsStatus['damaged']): string =>
   objects
-    .map(({ id, kind, index, blocks }) => {
-      const name = index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`;
-      return `${formatCount(blocks)} block${blocks === 1 ? '' : 's'} of ${name}`;
-    })
+    .map(({ id, kind, index }) => (index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`))
     .join(', ');
 
 function checkObjects(it: ScribeStatus): readonly Found[] {

@@ -3,10 +3,9 @@ import type { Batch, ScribeId } from '../../../core/types.ts';
 import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
 import { Journal } from '../../../storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { PackFiles } from '../../../storage/packs/pack-files.ts';
 import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
-import { type PackSource, withSumsOf } from '../../../wire/pack.ts';
+import type { PackSource } from '../../../wire/pack.ts';
 import { type ClusterFile, type FormatOptions, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { OfflineJournal } from './offline-journal.ts';
@@ -23,13 +22,11 @@ export interface Home {
 
 export class NewScribes {
   readonly #journals: readonly OfflineJournal[];
-  readonly #packs: readonly PackFiles[];
   #tickets: readonly number[] = [];
   #unsynced = { bytes: 0, batches: 0 };
 
-  private constructor(journals: readonly OfflineJournal[], packs: readonly PackFiles[]) {
+  private constructor(journals: readonly OfflineJournal[]) {
     this.#journals = journals;
-    this.#packs = packs;
   }
 
   /**
@@ -53,9 +50,8 @@ export class NewScribes {
         formatted.push(directory);
         await markUnfinished(directory, true);
       }
-      const packs = await Promise.all(formatted.map((directory) => PackFiles.open(directory, clusterId)));
       const result = await OfflineJournal.withAll(formatted, options.allowBuffered === true, async (journals) => {
-        const scribes = new NewScribes(journals, packs);
+        const scribes = new NewScribes(journals);
         const filled = await fill(scribes);
         await scribes.#sync();
         return filled;
@@ -88,7 +84,7 @@ export class NewScribes {
   }
 
   async storePack(pack: PackSource): Promise<void> {
-    for (const files of this.#packs) await files.store(pack.id, withSumsOf(files.clusterId, pack));
+    for (const journal of this.#journals) await (await journal.objects()).files.store(pack.id, pack.pieces());
   }
 
   async append(batches: Iterable<Batch>): Promise<void> {

@@ -2,16 +2,25 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
+import { BlobFiles } from '../../../storage/blobs/blob-files.ts';
+import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { Journal } from '../../../storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { ObjectStore } from '../../../storage/objects/object-store.ts';
-import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
-import { blocksOf, descriptorOf, type Label, type Totals } from '../../../wire/objects.ts';
+import { type Piece, pieceIn } from '../../../wire/blob.ts';
+import {
+  BlockSums,
+  type Blocks,
+  checkedBlocks,
+  encodeObject,
+  type SnapshotSource,
+} from '../../../wire/checked-blocks.ts';
+import { descriptorOf, type Label, type ObjectKind, type Totals } from '../../../wire/objects.ts';
 
 export class OfflineJournal {
   readonly journal: Journal;
   readonly directory: string;
   readonly #progress: Progress;
+  #objects: Promise<ObjectStore> | undefined;
 
   private constructor(journal: Journal, directory: string, progress: Progress) {
     this.journal = journal;
@@ -55,45 +64,50 @@ export class OfflineJournal {
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
     const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
-    await this.#store(blocks(), () => ({ descriptor: descriptorOf(snapshot), proof }));
+    await this.#store('snapshot', checkedBlocks(snapshot, 'the snapshot', blocks()), (totals) => ({
+      descriptor: descriptorOf({ ...snapshot, ...totals }),
+      proof,
+    }));
     const { index, term } = snapshot.id;
     await this.durable(this.journal.truncatePrefix(CLUSTER_SUBLOG, index, term));
   }
 
   /** Resolves when the bundle is durable. Rejects with BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED. */
   storeBundle({ meta, bytes }: { readonly meta: Uint8Array; readonly bytes: Uint8Array }): Promise<void> {
-    return this.#store(blocksOf(bytes), (totals) => ({ descriptor: { kind: 'bundle', ...totals, meta }, proof: null }));
+    return this.#store('bundle', [bytes], (totals) => ({
+      descriptor: { kind: 'bundle', ...totals, meta },
+      proof: null,
+    }));
   }
 
-  async #store(
-    blocks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    label: (totals: Totals) => Label,
-  ): Promise<void> {
-    this.#progress.store ??= await ObjectStore.open(this.journal);
-    const { store } = this.#progress;
-    const upload = store.begin();
-    for await (const bytes of blocks) await store.write(upload, bytes);
-    await store.complete(upload, label(upload.sums.totals));
+  /** Reads the blobs of the directory when it is first called. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  objects(): Promise<ObjectStore> {
+    this.#objects ??= BlobFiles.open(this.directory, this.journal.identity.clusterId).then(ObjectStore.open);
+    return this.#objects;
+  }
+
+  async #store(kind: ObjectKind, blocks: Blocks, label: (totals: Totals) => Label): Promise<void> {
+    const sums = new BlockSums();
+    async function* pieces(): AsyncGenerator<Piece, void> {
+      for await (const bytes of encodeObject(blocks, sums)) yield pieceIn(bytes);
+    }
+    await (await this.objects()).store(kind, pieces(), () => label(sums.totals));
   }
 }
 
 /** Tracks the number of the last durable journal write (the ticket). Only one caller can wait at a time. */
 class Progress {
-  /** Waits for durable writes too, if set. */
-  store: ObjectStore | null = null;
   #reached = 0;
   #failure: ScriptoriumError | null = null;
   #wake = (): void => {};
 
   moveTo(ticket: number): void {
     this.#reached = ticket;
-    this.store?.durable(ticket);
     this.#wake();
   }
 
   end(failure: ScriptoriumError): void {
     this.#failure = failure;
-    this.store?.fail(failure);
     this.#wake();
   }
 

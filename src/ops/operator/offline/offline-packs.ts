@@ -1,19 +1,26 @@
-/** The packs in the directories of scribes: checks them, and copies them to a new cluster. */
+/** The blobs in the directories of scribes: checks them, and copies the packs to a new cluster. */
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { findPacks, newestCatalog, ownDisk, salvagePack } from '../../../net/rpc/packs.ts';
-import { PackFiles } from '../../../storage/packs/pack-files.ts';
-import { type PackProgress, type PackSource, withProgress, withSumsOf } from '../../../wire/pack.ts';
+import { ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
+import { findPacks, newestCatalog } from '../../../net/rpc/packs.ts';
+import { BlobFiles } from '../../../storage/blobs/blob-files.ts';
+import { ObjectStore } from '../../../storage/blobs/object-store.ts';
+import type { BlobId } from '../../../wire/blob.ts';
+import { type PackProgress, type PackSource, withProgress } from '../../../wire/pack.ts';
+import type { StoppedScribe } from './stopped-scribe.ts';
 
-/** Reads every pack. The scribe may be running. Resolves with their number, and the ids of the damaged ones. */
-export async function verifyPacks(directory: string, clusterId: string): Promise<{ held: number; damaged: number[] }> {
-  const files = await PackFiles.open(directory, clusterId);
-  for (const { id } of files.all)
-    await files.verify(id).catch((error: unknown) => {
-      if (!isScriptoriumError(error) || error.code !== 'CORRUPT') throw error;
-    });
-  const now = await PackFiles.open(directory, clusterId); // what was deleted meanwhile is not damaged
-  const damaged = files.all.filter(({ id, isDamaged }) => isDamaged && now.find(id) !== undefined);
-  return { held: files.count, damaged: damaged.map(({ id }) => id) };
+/** Reads every blob. The scribe may be running. Resolves with their number, and the ids of the damaged ones. */
+export async function verifyBlobs(directory: string, clusterId: string): Promise<{ held: number; damaged: BlobId[] }> {
+  const damagedOf = async (files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> => {
+    for (const id of ids)
+      await files.verify(id).catch((error: unknown) => {
+        if (!isScriptoriumError(error) || !['CORRUPT', 'RANGE_GONE'].includes(error.code)) throw error;
+      });
+    return ids.filter((id) => files.find(id)?.isDamaged);
+  };
+  const files = await BlobFiles.open(directory, clusterId);
+  const suspects = await damagedOf(files, files.ids);
+  const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId)); // what was deleted or moved meanwhile is not damaged
+  return { held: files.ids.length, damaged: [...(await damagedOf(now.files, suspects)), ...now.unknown] };
 }
 
 /** Stores packs of another cluster in the directory of a scribe that does not run. */
@@ -23,8 +30,8 @@ export async function copyPacks(
   clusterId: string,
   progress?: PackProgress,
 ): Promise<void> {
-  const files = await PackFiles.open(directory, clusterId);
-  for (const pack of withProgress(packs, progress)) await files.store(pack.id, withSumsOf(clusterId, pack));
+  const files = await BlobFiles.open(directory, clusterId);
+  for (const pack of withProgress(packs, progress)) await files.store(pack.id, pack.pieces());
 }
 
 export interface SurvivingPacks {
@@ -36,23 +43,25 @@ export interface SurvivingPacks {
   readonly cold: number;
 }
 
-/** The packs that a log which ends at `index` may need. Its configuration has `coldThrough`. */
+/** The packs that the log of `chosen` may need if it ends at `index`. Its configuration has `coldThrough`. */
 export async function survivingPacks(
-  directories: readonly string[],
-  clusterId: string,
+  scribes: readonly StoppedScribe[],
+  chosen: { readonly directory: string },
   index: number,
   coldThrough = 0,
 ): Promise<SurvivingPacks> {
   const lists = await Promise.all(
-    directories.map(async (directory) => {
-      const files = await PackFiles.open(directory, clusterId);
-      return { holder: ownDisk(directory, files), catalog: files.catalog, packs: files.all };
+    scribes.map(async (scribe) => {
+      const files = await scribe.packs(index, scribes.find(({ directory }) => directory === chosen.directory)!);
+      return { holder: ownDisk(scribe.directory, files), catalog: files.catalog, packs: files.packs };
     }),
   );
   const { found, lost } = findPacks(lists, newestCatalog(lists.filter(({ catalog }) => catalog.index <= index)));
-  const packs = found.map(({ id, size, sources }) => {
-    return { clusterId, id, size, pieces: () => salvagePack(sources, { clusterId, id }, size) };
-  });
+  const packs = found.map(({ id, size, sources }) => ({
+    id,
+    size,
+    pieces: () => readBlob(sources, id, size, { onLost() {} }),
+  }));
   const cold = findPacks(lists, newestCatalog(lists)).lost.filter((id) => id <= coldThrough);
   return { packs, lost: lost.filter((id) => id > coldThrough).length, cold: cold.length };
 }

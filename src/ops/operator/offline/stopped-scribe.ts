@@ -5,10 +5,13 @@
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { EntryId } from '../../../core/types.ts';
+import { ownDisk } from '../../../net/rpc/blobs.ts';
+import { blocksOf } from '../../../net/rpc/objects.ts';
+import { bulkAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
+import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
+import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
 import type { JournalIdentity, SublogState } from '../../../storage/journal-types.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { isWhole } from '../../../storage/objects/object-store.ts';
-import { findObjects, type StoredObject } from '../../../storage/objects/stored-objects.ts';
 import { checkedBlocks, type SnapshotSource } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { OfflineJournal } from './offline-journal.ts';
@@ -17,19 +20,18 @@ export class StoppedScribe {
   readonly directory: string;
   readonly log: SublogState;
   readonly #opened: OfflineJournal;
-  readonly #objects: readonly StoredObject[];
+  readonly #objects: ObjectStore;
 
-  private constructor(opened: OfflineJournal, objects: readonly StoredObject[]) {
+  private constructor(opened: OfflineJournal, objects: ObjectStore) {
     this.directory = opened.directory;
     this.#opened = opened;
     this.#objects = objects;
     this.log = logAfter(opened.journal.sublog(CLUSTER_SUBLOG), this.snapshots[0]?.snapshot);
   }
 
-  /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with the errors of `Journal.read`. */
+  /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with IO_ERROR. */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
-    const { objects } = await findObjects(opened.journal);
-    return new StoppedScribe(opened, objects);
+    return new StoppedScribe(opened, await opened.objects());
   }
 
   get identity(): JournalIdentity {
@@ -43,18 +45,21 @@ export class StoppedScribe {
 
   /** Proven snapshots that this disk can read as far as is known, the newest first. */
   get snapshots(): readonly SnapshotSource[] {
-    return this.#sources(this.#objects.filter(isWhole), []);
+    return this.#sources(
+      this.#objects.all.filter((object) => this.#objects.isWhole(object)),
+      [],
+    );
   }
 
   /** The same, and the damaged ones. A block that this disk cannot read is taken from `others`. */
   snapshotsWith(others: readonly StoppedScribe[]): readonly SnapshotSource[] {
-    return this.#sources(this.#objects, others);
+    return this.#sources(this.#objects.all, others);
   }
 
   /** Reads the bundles, as far as this disk or `others` have each of their blocks. */
   async bundles(others: readonly StoppedScribe[] = []): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
     const bundles = [];
-    for (const object of this.#objects.filter(({ snapshot }) => snapshot === null)) {
+    for (const object of this.#objects.all.filter(({ snapshot }) => snapshot === null)) {
       const blocks: Uint8Array[] = [];
       try {
         for await (const block of this.#blocks(object, others)) blocks.push(block);
@@ -64,6 +69,27 @@ export class StoppedScribe {
       }
     }
     return bundles;
+  }
+
+  /**
+   * Its packs, with the bodies up to entry `through` that only its log knows of. They must be committed, or in the log of
+   * `chosen`.
+   */
+  async packs(through: number, chosen: StoppedScribe): Promise<BlobFiles> {
+    const [{ journal }, { files }] = [this.#opened, this.#objects];
+    const own = journal.sublog(CLUSTER_SUBLOG);
+    const covered = [...this.snapshots.map(({ snapshot }) => snapshot.id), chosen.log.logStart];
+    const committed = Math.max(
+      0,
+      ...[own.commitHint, ...covered].filter((id) => holds(own, id)).map(({ index }) => index),
+    );
+    const after = (index: number) => journal.findBulk(CLUSTER_SUBLOG, index + 1, through)?.index;
+    for (let index = after(0); index !== undefined; index = after(index)) {
+      const bulk = await bulkAt(journal, index);
+      if (typeof bulk === 'string' || bulk.kind !== 'body' || bulk.run.blocks === 0) continue;
+      if (index <= committed || holds(chosen.log, { index, term: bulk.term })) files.addRun(bulk.run);
+    }
+    return files;
   }
 
   /** Reads whole batches, of which the first holds the entry `index`. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT or IO_ERROR. */
@@ -80,16 +106,9 @@ export class StoppedScribe {
       .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
   }
 
-  #blocks({ id, descriptor, log }: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
-    const copies = others.flatMap((other) => other.#objects.filter((object) => object.id === id));
-    async function* read(): AsyncGenerator<Uint8Array, void> {
-      for (let block = 0; block < descriptor.blocks; block++) {
-        let reading = log.readPart(block);
-        for (const copy of copies) reading = reading.catch(() => copy.log.readPart(block));
-        yield await reading;
-      }
-    }
-    return checkedBlocks(descriptor, this.directory, read());
+  #blocks({ id, descriptor }: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
+    const disks = [this, ...others].map((scribe) => ownDisk(scribe.directory, scribe.#objects.files));
+    return checkedBlocks(descriptor, this.directory, blocksOf(disks, id, descriptor));
   }
 }
 

@@ -114,7 +114,7 @@ export async function planRecovery(directories: readonly string[], allowBuffered
     const address = voterAddress(chosen, numbers);
     await refuseRunning(membersOf(numbers), clusterId);
     const lost = membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid));
-    const surviving = await survivingPacks(directories, clusterId, through.index, numbers.coldThrough);
+    const surviving = await survivingPacks(scribes, chosen, through.index, numbers.coldThrough);
     const packs = {
       found: surviving.packs.length,
       lost: surviving.lost,
@@ -187,7 +187,7 @@ export async function recover(
         // A bundle that no disk can read may still come from a worker that is started with it.
         for (const scribe of scribes)
           for (const bundle of await scribe.bundles(scribes)) await target!.storeBundle(bundle);
-        const { packs } = await survivingPacks(sources, identity.clusterId, plan.through.index);
+        const { packs } = await survivingPacks(scribes, plan.chosen, plan.through.index);
         await copyPacks(packs, directory, file.clusterId, progress);
         await copy(log, plan, target!, file);
       });

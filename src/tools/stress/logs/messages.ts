@@ -2,6 +2,8 @@
 import { createHash } from 'node:crypto';
 
 const MAX_TEXT_BYTES = 1024;
+/** One message in 64 is so much longer, and travels as a body. */
+const BODY_BYTES = 16 * 1024;
 
 export interface Message {
   readonly producer: number;
@@ -12,5 +14,9 @@ export interface Message {
 
 export function messageOf(log: string, producer: number, number: number): Message {
   const hash = createHash('sha256').update(`${log} ${producer} ${number}`).digest();
-  return { producer, number, text: ''.padEnd(hash.readUInt16LE() % MAX_TEXT_BYTES, hash.toString('base64')) };
+  return {
+    producer,
+    number,
+    text: ''.padEnd((hash.readUInt16LE() % MAX_TEXT_BYTES) + (hash[2]! < 4 ? BODY_BYTES : 0), hash.toString('base64')),
+  };
 }

@@ -93,8 +93,8 @@ for (const { library, transport, skip } of LIBRARIES)
     test('gets its 413 to a client that sends all before it reads', async (t) => {
       const port = await openHttp(t, { transport });
       for (const connection of ['close', 'keep-alive']) {
-        const socket = send(t, port, headOf('POST /a', `Content-Length: ${12 * MIB}`, `Connection: ${connection}`));
-        assert.ifError(await new Promise((resolve) => socket.write(Buffer.alloc(12 * MIB), resolve)));
+        const socket = send(t, port, headOf('POST /a', `Content-Length: ${20 * MIB}`, `Connection: ${connection}`));
+        assert.ifError(await new Promise((resolve) => socket.write(Buffer.alloc(20 * MIB), resolve)));
         assert.equal(await statusOn(socket), 413);
       }
     });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogSizes } from '../../../../src/node/scribe/log-store.ts';
 import { Holds } from '../../../../src/node/scribe/retention/holds.ts';
-import { headroomOf, isShortOfSpace, wantsSnapshot } from '../../../../src/node/scribe/retention/log-start.ts';
+import { isShortOfSpace, snapshotReserveOf, wantsSnapshot } from '../../../../src/node/scribe/retention/log-start.ts';
 import {
   type KeptSnapshot,
   needless,
@@ -118,6 +118,6 @@ test('a disk that runs short wants a snapshot and keeps room for it, unless that
   assert.equal(isShortOfSpace({ ...disk, logBytes: 90 * MIB }), false);
   assert.equal(wantsSnapshot({ ...disk, logBytes: 100 * MIB }), true);
   assert.equal(wantsSnapshot({ ...disk, isFull: true, logBytes: MIB }), false);
-  assert.ok(headroomOf({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
-  assert.ok(headroomOf({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
+  assert.ok(snapshotReserveOf({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
+  assert.ok(snapshotReserveOf({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
 });

@@ -6,6 +6,8 @@ import { Log, type StoredBatch } from './log.ts';
 /** Small, so that the room which a scribe keeps for segments is in proportion to the simulated logs. */
 export const SEGMENT_BYTES = 1024 * 1024;
 
+const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
+
 export class Logs extends Map<number, Log> {
   of(sublog: number): Log {
     if (!this.has(sublog)) this.set(sublog, new Log());
@@ -24,7 +26,12 @@ export class Logs extends Map<number, Log> {
 export class Disk {
   readonly identity: JournalIdentity;
   readonly durable = new Logs();
-  readonly packs = new Folder();
+  readonly blobs = new Folder();
+  /** The kept segments, and the empty files that ask for them. */
+  readonly kept = new Folder();
+  /** The journal's own segments, as far as they have bodies: no other bytes of them are ever read as a file. */
+  readonly segments = new Folder();
+  #end = { segment: 1, position: 0 };
   /** Bytes of records that were accepted and are not durable yet. */
   pendingBytes = 0;
   capacityBytes = 2 ** 40;
@@ -39,6 +46,39 @@ export class Disk {
     return this.durable.bytes + this.pendingBytes;
   }
 
+  get fileBytes(): number {
+    return this.blobs.bytes + this.kept.bytes;
+  }
+
+  place(batch: StoredBatch): void {
+    const { segment, position } = this.#end;
+    batch.place = position + batch.bytes.length > SEGMENT_BYTES ? { segment: segment + 1, position: 0 } : this.#end;
+    this.#end = { ...batch.place, position: batch.place.position + batch.bytes.length };
+  }
+
+  writeBody({ place, bytes }: StoredBatch): void {
+    const name = segmentName(place!.segment);
+    const file = this.segments.files.get(name) ?? { bytes: Buffer.alloc(SEGMENT_BYTES), syncedBytes: SEGMENT_BYTES };
+    this.segments.files.set(name, file);
+    file.bytes.set(bytes, place!.position);
+  }
+
+  /** Keeps or reuses the segments before the first that the log needs. */
+  release(pending: readonly StoredBatch[]): void {
+    const needed = [...this.durable.batches, ...pending].reduce(
+      (first, { place }) => Math.min(first, place?.segment ?? 1),
+      this.#end.segment,
+    );
+    for (const [name, file] of this.segments.files) {
+      if (name >= segmentName(needed)) continue;
+      this.segments.files.delete(name);
+      const keptName = name.replace('segment', 'kept');
+      if (this.kept.files.has(keptName)) this.kept.files.set(keptName, file);
+      else file.bytes.fill(0xee);
+      this.kept.sync();
+    }
+  }
+
   /** Like the native journal, it counts on half of each further segment, since a large batch may not fit the rest. */
   fits(bytes: number): boolean {
     const inLastSegment = Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES - this.usedBytes;
@@ -47,9 +87,6 @@ export class Disk {
 
   /** Segment files take their room before they are written. */
   get freeBytes(): number {
-    return Math.max(
-      0,
-      this.capacityBytes - this.packs.bytes - Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES,
-    );
+    return Math.max(0, this.capacityBytes - this.fileBytes - Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES);
   }
 }

@@ -1,4 +1,4 @@
-/** The files of all simulated machines, apart from journals and packs: modules, backups, notes of scribes. No crash harms them. */
+/** The files of all simulated machines, apart from journals and blobs: modules, backups, notes of scribes. No crash harms them. */
 import { constants, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
@@ -47,8 +47,10 @@ export class Files {
     const route =
       (name: string) =>
       (path: Path, ...rest: unknown[]) => {
-        const disk = owner.world.disks.get(/^(.*)\/packs(\/|$)/.exec(plain(path))?.[1] ?? '');
-        return Reflect.get(disk === undefined ? calls : folderCalls(owner, disk), name)(path, ...rest);
+        const [, directory = '', kind = 'kept'] = /^(.*?)(?:\/(blobs|kept|segment)\b.*)?$/.exec(plain(path)) ?? [];
+        const disk = owner.world.disks.get(directory);
+        const folder = kind === 'segment' ? disk?.segments : disk?.[kind as 'blobs' | 'kept'];
+        return Reflect.get(disk === undefined ? calls : folderCalls(owner, disk, folder!), name)(path, ...rest);
       };
     const routed = ['mkdir', 'readdir', 'stat', 'readFile', 'rm', 'rename', 'open'];
     return { constants, ...calls, ...Object.fromEntries(routed.map((name) => [name, route(name)])) };

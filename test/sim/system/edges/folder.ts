@@ -1,4 +1,4 @@
-/** The folder of packs on a simulated disk. A crash may undo whatever was not synced: the end of a file, and each change of a name. */
+/** A folder on a simulated disk. A crash may undo whatever was not synced: the end of a file, and each change of a name. */
 import { basename } from 'node:path';
 import type { Random } from '../../../../src/tools/stress/random.ts';
 import type { Disk } from './disk.ts';
@@ -8,9 +8,15 @@ const CALL_MILLIS = 0.1;
 const SYNC_MILLIS = 1;
 const POLL_MILLIS = 50;
 
-interface File {
+export interface File {
+  isCorrupt?: boolean;
   bytes: Buffer;
   syncedBytes: number;
+}
+
+export interface Descriptor {
+  allocate(bytes: number): Promise<void>;
+  read(position: number, into: Uint8Array): Promise<number>;
 }
 
 const systemError = (code: string, path: string): Error => Object.assign(new Error(`${code}: ${path}`), { code });
@@ -46,8 +52,7 @@ export class Folder {
 }
 
 /** The calls of `node:fs/promises` for the paths in this disk's folder, and for the folder itself. */
-export function folderCalls(owner: Process, disk: Disk) {
-  const folder = disk.packs;
+export function folderCalls(owner: Process, disk: Disk, folder: Folder) {
   const later = async <T>(work: () => T, millis = CALL_MILLIS): Promise<T> => {
     while (!Number.isFinite(disk.delayMillis)) await owner.later(POLL_MILLIS, () => {});
     return await owner.later(millis + disk.delayMillis, work);
@@ -58,14 +63,25 @@ export function folderCalls(owner: Process, disk: Disk) {
     return file;
   };
   const close = async (): Promise<void> => {};
+  const grow = (file: File, length: number, path: string): void => {
+    if (length - file.bytes.length > disk.freeBytes) throw systemError('ENOSPC', path);
+    if (length > file.bytes.length) file.bytes = Buffer.concat([file.bytes], length);
+  };
   const handleOf = (file: File, path: string): object => ({
-    read: (into: Uint8Array, offset: number, length: number, position: number) =>
-      later(() => ({ bytesRead: file.bytes.subarray(position, position + length).copy(into, offset) })),
+    /** The simulated addon calls these. */
+    fd: {
+      allocate: (length) => later(() => grow(file, length, path)),
+      read: (position, into) => later(() => file.bytes.subarray(position).copy(into)),
+    } satisfies Descriptor,
+    truncate: (length: number) =>
+      later(() =>
+        Object.assign(file, { bytes: file.bytes.subarray(0, length), syncedBytes: Math.min(file.syncedBytes, length) }),
+      ),
     write: (bytes: Uint8Array, offset: number, length: number, position: number) =>
       later(() => {
-        if (position !== file.bytes.length) throw new Error(`${path} is not written in order`);
-        if (length > disk.freeBytes) throw systemError('ENOSPC', path);
-        file.bytes = Buffer.concat([file.bytes, bytes.subarray(offset, offset + length)]);
+        grow(file, position + length, path);
+        file.bytes.set(bytes.subarray(offset, offset + length), position);
+        file.syncedBytes = Math.min(file.syncedBytes, position);
         return { bytesWritten: length };
       }),
     datasync: () =>
@@ -77,7 +93,8 @@ export function folderCalls(owner: Process, disk: Disk) {
     readdir: () => later(() => [...folder.files.keys()]),
     stat: (path: string) => later(() => ({ size: find(path).bytes.length })),
     readFile: (path: string) => later(() => Buffer.from(find(path).bytes)),
-    rm: (path: string) => later(() => folder.files.delete(basename(path))),
+    rm: (path: string, { force = false } = {}) =>
+      later(() => (force || find(path)) && folder.files.delete(basename(path))),
     rename: (from: string, to: string) =>
       later(() => {
         folder.files.set(basename(to), find(from));
@@ -85,8 +102,8 @@ export function folderCalls(owner: Process, disk: Disk) {
       }),
     open: (path: string, flags: string) =>
       later(() => {
-        if (basename(path) === 'packs') return { sync: () => later(() => folder.sync(), SYNC_MILLIS), close };
-        if (flags === 'wx') {
+        if (flags === 'r') return { sync: () => later(() => folder.sync(), SYNC_MILLIS), close };
+        if (flags === 'wx' || (/^a/.test(flags) && !folder.files.has(basename(path)))) {
           if (folder.files.has(basename(path))) throw systemError('EEXIST', path);
           folder.files.set(basename(path), { bytes: Buffer.alloc(0), syncedBytes: 0 });
         }

@@ -2,7 +2,7 @@
 import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
-import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/batch.ts';
+import { BATCH_HEADER_BYTES, decodeBatch } from '../../../../src/wire/batch/batch.ts';
 import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../stepped-fast-path.ts';
 import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
@@ -12,7 +12,8 @@ import type { Process } from './process.ts';
 const SCRUB_MILLIS = 5000;
 const SPACE_MILLIS = 500;
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
-const CONFIGURATION = 2;
+const [CONFIGURATION, BODY, PLAN] = [2, 6, 7];
+const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === BODY || bytes[5] === PLAN;
 
 interface Listeners {
   durable(ticket: number, micros: number): void;
@@ -106,7 +107,8 @@ class Journal implements NativeJournal {
     owner.onKill(() => {
       this.#persist(owner.random.integer(0, this.#pending.length + 1));
       disk.pendingBytes = 0;
-      disk.packs.crash(owner.random);
+      disk.blobs.crash(owner.random);
+      disk.kept.crash(owner.random);
     });
   }
 
@@ -214,23 +216,38 @@ class Journal implements NativeJournal {
     return ticket;
   }
 
-  async read(sublog: number, from: number, maxBytes: number): Promise<Uint8Array> {
+  async read(
+    sublog: number,
+    from: number,
+    maxBytes: number,
+    _memory?: Uint8Array,
+    asStubs = false,
+  ): Promise<Uint8Array> {
     if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
     await this.#access();
     const log = this.#logs.get(sublog);
     if (from <= (log?.start.index ?? 0)) throw nativeError('RANGE_GONE', `index ${from} is gone`);
-    const parts: Buffer[] = [];
+    const parts: Uint8Array[] = [];
     let bytes = 0;
     for (const batch of log?.batches.filter(({ to }) => to >= from) ?? []) {
       bytes += batch.bytes.length;
       if (!batch.isDurable || (parts.length > 0 && bytes > maxBytes)) break;
-      if (this.#isReadable(batch)) parts.push(batch.bytes);
+      if (this.#isReadable(batch))
+        parts.push(((asStubs && isBulk(batch) && decodeBatch(batch.bytes).stub) || batch).bytes);
       else if (parts.length > 0) break;
       else throw nativeError('CORRUPT', `index ${from} of sublog ${sublog} is damaged here`);
     }
     if (parts.length === 0) throw nativeError('BEYOND_TAIL', `index ${from} is not there yet, or not yet durable`);
     return Buffer.concat(parts);
   }
+
+  findBulk(sublog: number, from: number, to: number): ReturnType<NativeJournal['findBulk']> {
+    if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
+    const found = this.#logs.get(sublog)?.batches.find((batch) => batch.from >= from && isBulk(batch));
+    return found !== undefined && found.from <= to ? { index: found.from, ...found.place! } : undefined;
+  }
+
+  giveUpFreeSegments(): void {}
 
   flush(): void {
     if (this.#isWriting || this.#pending.length === 0) return;
@@ -300,6 +317,7 @@ class Journal implements NativeJournal {
   #take(record: Pending): number {
     if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
     record.change(this.#logs.of(record.sublog));
+    if (record.batch !== null) this.#disk.place(record.batch);
     this.#pending.push(record);
     this.#disk.pendingBytes += record.batch?.bytes.length ?? 0;
     this.#awaited = ++this.#ticket;
@@ -311,8 +329,10 @@ class Journal implements NativeJournal {
       change(this.#disk.durable.of(sublog));
       if (batch === null) continue;
       batch.isDurable = true;
+      if (batch.bytes[5] === BODY) this.#disk.writeBody(batch);
       this.#disk.pendingBytes -= batch.bytes.length;
     }
+    if (this.#disk.segments.files.size > 0) this.#disk.release(this.#pending.flatMap(({ batch }) => batch ?? []));
   }
 
   async #access(): Promise<void> {

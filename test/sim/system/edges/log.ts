@@ -8,6 +8,8 @@ export interface StoredBatch {
   readonly to: number;
   readonly isConfiguration: boolean;
   readonly bytes: Buffer;
+  /** Where it lies. It is set when the journal takes the batch. */
+  place?: { readonly segment: number; readonly position: number };
   isDurable: boolean;
   /** `hidden`: the bytes are damaged, and nobody has read them since. */
   damage: 'none' | 'hidden' | 'found';

@@ -2,8 +2,9 @@
 import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { crc32c } from '../../../../src/base/addon/addon.ts';
+import { crc32c, sumBlocks } from '../../../../src/base/addon/addon.ts';
 import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/code.ts';
+import type { Descriptor } from './folder.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
@@ -22,6 +23,12 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       loadBinary: () => ({
         ...journalsOf(owner),
         crc32c,
+        sumBlocks,
+        allocate: (file: Descriptor, bytes: number) => file.allocate(bytes),
+        readAt: (...reads: never[]) =>
+          Promise.all(
+            reads.flatMap((file: Descriptor, at) => (at % 3 === 0 ? file.read(reads[at + 1]!, reads[at + 2]!) : [])),
+          ),
         offsetInPage: () => 0,
         releaseFreedMemory() {},
         bootMillis: () => world.schedule.now,

@@ -50,7 +50,10 @@ export class Bucket {
         }, signal);
       },
       get: (key, { offset, length }, signal) =>
-        request(() => objects.get(key)?.subarray(offset, offset + length) ?? null, signal),
+        request(
+          () => (objects.has(key) ? Buffer.from(objects.get(key)!.subarray(offset, offset + length)) : null),
+          signal,
+        ),
       async *list(folder, startAfter = '', signal) {
         const find = () => [...objects].filter(([key]) => key.startsWith(folder) && key > startAfter);
         const found = (await request(find, signal)).sort(([one], [other]) => (one < other ? -1 : 1));

@@ -83,10 +83,10 @@ export class Evictor {
   async #step(): Promise<boolean> {
     const cold = this.#host.coldTier();
     if (cold === null || !this.#host.isLeader()) return true;
-    const { packs } = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
+    const { packs, open } = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     const warm = packs.filter(({ id }) => id > cold.through);
     if (warm.length === 0) return true;
-    const due = toEvict(warm, await this.#host.packSpace());
+    const due = toEvict(warm, await this.#host.packSpace()).filter(({ id }) => id < Math.min(...open));
     const archived = await archivedOf(cold, due.slice(0, MAX_STEP_PACKS));
     if (archived.length > 0) await cold.evict(archived.at(-1)!.id).catch(unlessBusy);
     return due.length === 0;

@@ -2,19 +2,12 @@
  * Builds one pack: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
  * come too late, and changes nothing then.
  */
-import {
-  isScriptoriumError,
-  MAX_ENTRY_BYTES,
-  MAX_PLAN_BYTES,
-  MAX_RESULT_BYTES,
-  PackPlan,
-} from '../../../../service.ts';
+import { isScriptoriumError, MAX_ENTRY_BYTES, MAX_PLAN_BYTES, PackPlan, putU64 } from '../../../../service.ts';
 import { type Flush, MAX_PLANNED, type Plan, type Repack, type Trim } from '../../format/plans.ts';
-import { joined, recordAfter, recordTime } from '../../format/records.ts';
+import { joined, RECORD_HEADER_BYTES, recordAfter, recordTime, TIME_OFFSET } from '../../format/records.ts';
 import {
   type Cut,
   type Extent,
-  encodeTierOperation,
   MOVE_BYTES,
   type Move,
   TIER_OPERATION,
@@ -29,14 +22,14 @@ export type PackBuilderHost = Pick<LogHost, 'sender' | 'packs' | 'packing'>;
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
 /** So that a pack of tiny extents takes little memory and time. */
 const ENOUGH_EXTENTS = 20_000;
-/** Leaves space in the scribes' plan for one more answer of the state machine. */
-const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES - MAX_RESULT_BYTES;
+/** A plan goes through the log, so bytes in it are written twice. This also leaves space for one more answer of the state machine. */
+const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
 /** Too few scribes could assemble a pack from their own disks. They may still take it if they are sent its bytes. */
 export class NotAssembled extends Error {}
 
 export const send = async ({ sender }: PackBuilderHost, operation: TierOperation): Promise<number> =>
-  (await sender.send(encodeTierOperation(operation), false)).value;
+  (await sender.send(operation)).value;
 
 export class PackBuilder {
   readonly #host: PackBuilderHost;
@@ -74,7 +67,7 @@ export class PackBuilder {
   /** Whether carrying it out reads any pack up to this id. */
   readsThrough(id: number): boolean {
     const read = [...this.#repacks.flatMap(({ extents }) => extents), ...this.#trims.map(({ extent }) => extent)];
-    return read.some((extent) => extent !== null && extent.pack <= id);
+    return read.some((extent) => extent !== null && extent.records === undefined && extent.pack <= id);
   }
 
   add({ flushes, repacks, trims }: Plan): void {
@@ -92,16 +85,12 @@ export class PackBuilder {
 
   /**
    * Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some.
-   * `meanwhile` is given if some packs are only in the archive. It may commit other packs while these are read.
+   * `readsArchive`: some of the packs to read are only there.
    */
-  async carryOut(meanwhile?: (reading: Promise<unknown>) => Promise<void>): Promise<void> {
-    const reading = this.#trim().then(async (trimError) => {
-      const isLocal = this.isLocal && meanwhile === undefined && !this.#repacks.some((it) => it.hasForeignEnd);
-      const repackError = isLocal ? this.#planRepacks() : await this.#loadRepacks();
-      return trimError ?? repackError;
-    });
-    await meanwhile?.(reading);
-    const error = await reading;
+  async carryOut(readsArchive: boolean): Promise<void> {
+    const trimError = await this.#trim();
+    const isLocal = this.isLocal && !readsArchive && !this.#repacks.some((it) => it.hasForeignEnd);
+    const error = (isLocal ? this.#planRepacks() : await this.#loadRepacks()) ?? trimError;
     await this.#commit();
     if (error !== undefined) throw error;
   }
@@ -120,7 +109,7 @@ export class PackBuilder {
   #planRepacks(): void {
     for (const repack of this.#repacks) {
       const plan = new PackPlan();
-      for (const { pack, offset, bytes: length } of repack.extents) plan.fromPack({ pack, offset, length });
+      for (const extent of repack.extents) planCopy(plan, extent);
       const bytes = repack.extents.reduce((sum, extent) => sum + extent.bytes, 0);
       this.#flushes.push({ move: moveOf(repack, bytes), isPlan: true, content: plan.written() });
     }
@@ -146,7 +135,9 @@ export class PackBuilder {
   async #commit(): Promise<void> {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
-    const pack = await send(this.#host, { kind: TIER_OPERATION.openPack });
+    let pack = 0;
+    // One entry opens one pack, and another builder's operation may have come first.
+    while (pack === 0) pack = await send(this.#host, { kind: TIER_OPERATION.openPack });
     await this.#store(pack);
     await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves });
   }
@@ -168,6 +159,16 @@ export class PackBuilder {
 function moveOf({ log, id, extents }: Repack, bytes: number): Move {
   const { firstIndex, oldestMillis } = extents[0] as Extent;
   return { log, id, firstIndex, count: extents.reduce((sum, { count }) => sum + count, 0), bytes, oldestMillis };
+}
+
+/** The first record may have the time of its extent, and gets it for its own. */
+function planCopy(plan: PackPlan, { pack, offset, bytes, oldestMillis }: Extent): void {
+  const time = Buffer.allocUnsafe(RECORD_HEADER_BYTES - TIME_OFFSET);
+  putU64(time, 0, oldestMillis);
+  plan.fromPack({ pack, offset, length: TIME_OFFSET });
+  plan.literal(time);
+  if (bytes > RECORD_HEADER_BYTES)
+    plan.fromPack({ pack, offset: offset + RECORD_HEADER_BYTES, length: bytes - RECORD_HEADER_BYTES });
 }
 
 function planOf({ isPlan, content }: Flush): Uint8Array {

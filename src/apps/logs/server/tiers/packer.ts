@@ -1,9 +1,9 @@
 /**
- * Flushing and compaction: the leader's job of moving records to the scribes and keeping the packs tidy. It works in
- * rounds, one pack at a time, and sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
+ * Flushing and compaction: the leader's job of moving records to the scribes and keeping the packs tidy. The two go
+ * on side by side, each a pack at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
-import { systemClock } from '../../../../service.ts';
+import { pause, systemClock } from '../../../../service.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
@@ -30,8 +30,10 @@ interface Sweep {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** A byte is merged about twice. With fewer, tidying would fall ever further behind appends that never let up. */
-const TIDY_PACKS_PER_ROUND = 2;
+/** A byte is merged about twice. */
+const TIDY_PACKS_PER_FLUSH = 2;
+/** Flushes wait when tidying is so far behind, or appends that never let up would fill the memory with small extents. */
+const MAX_OWED_PACKS = 256;
 /** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
 const PAUSE_PER_PLANNING = 10;
 /** The log's clock may jump meanwhile. */
@@ -51,8 +53,12 @@ export class Packer {
   /** Stands for the catalog that the scribes have heard. */
   #told = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
-  /** Ends the wait of `#flushDuring`. */
-  #interrupt = (): void => {};
+  #tidyStep: Promise<void> | null = null;
+  /** Whether the last step of tidying has read from the archive, which may be slow or away. Appends never wait for that. */
+  #readsArchive = false;
+  #owedPacks = 0;
+  /** Packs that were sent to the scribes, because too few could follow their plan. */
+  sentPacks = 0;
   /** As last measured, and all that was admitted since. */
   #tailBytes = 0;
   /** No bound holds before this leader has measured the tails. */
@@ -93,7 +99,6 @@ export class Packer {
   /** Called when commands were applied. */
   applied(): void {
     this.#hasChanged = true;
-    if (this.#isRunning && this.#isFlushUrgent) this.#interrupt();
     if (!this.#led || this.#isRunning) return;
     this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing));
   }
@@ -142,51 +147,40 @@ export class Packer {
 
   #millisToWork(): number {
     const tick = tickMillisOf(this.#host.packing);
-    if (this.#isFlushUrgent || (this.#tidying.next !== null && !this.#tidying.hasFailed && !this.#mustPause)) return 0;
-    if (this.#errors.size > 0) return tick;
+    if (this.#isFlushUrgent) return 0;
+    if (this.#errors.size > 0 || this.#tidyStep !== null || this.#tidying.next !== null) return tick;
     const now = systemClock.now();
     const tidyIn = this.#hasChanged ? 0 : this.#tidying.dueMillis - this.#host.loggedMillis();
     return Math.min(this.#flushAt - now, Math.max(tidyIn, this.#tidyAt - now));
   }
 
   async #round(): Promise<void> {
-    const catalog = await this.#flushIfDue();
+    const wasTidying = this.#tidyStep !== null;
+    let catalog = await this.#catalog();
     if (!this.#leads) return;
+    // Attempts that failed, here or at another leader, have left them. Closing them lets the scribes delete what they got.
+    if (!wasTidying)
+      for (const pack of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves: [] });
+    if (catalog.tailBytes >= this.#host.packing.packBytes || systemClock.now() >= this.#flushAt) {
+      while (this.#tidyStep !== null && this.#owedPacks > MAX_OWED_PACKS && !this.#readsArchive)
+        await Promise.race([this.#tidyStep, pause(tickMillisOf(this.#host.packing))]);
+      this.#owedPacks += TIDY_PACKS_PER_FLUSH;
+      await this.#flush();
+      catalog = await this.#catalog();
+    }
+    if (this.#tidyStep !== null) return;
     this.#beginTidyingIfDue(catalog);
-    for (let left = TIDY_PACKS_PER_ROUND; left > 0 && this.#tidying.next !== null && this.#leads; left--) {
-      await this.#tidy();
-      await this.#catalog();
-    }
+    this.#goOnTidying();
   }
 
-  /** Resolves with the catalog as it is afterwards. */
-  async #flushIfDue(): Promise<Catalog> {
-    const catalog = await this.#catalog();
-    if (!this.#leads) return catalog;
-    // An attempt that failed, here or at another leader, has left it. Closing it lets the scribes delete what they got.
-    if (catalog.open !== 0) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack: catalog.open, moves: [] });
-    if (catalog.tailBytes < this.#host.packing.packBytes && systemClock.now() < this.#flushAt) return catalog;
-    await this.#flush();
-    return await this.#catalog();
-  }
-
-  /** Tidying may read from the archive, which may be slow or away. Appends do not wait for that. */
-  async #flushDuring(reading: Promise<unknown>): Promise<void> {
-    let isRead = false;
-    const end = (): void => {
-      isRead = true;
-      this.#interrupt();
-    };
-    reading.then(end, end);
-    while (!isRead && this.#leads) {
-      let cancel = (): void => {};
-      await new Promise<void>((resolve) => {
-        this.#interrupt = resolve;
-        cancel = systemClock.setTimer(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing), resolve);
-      });
-      cancel();
-      if (!isRead) await this.#flushIfDue();
-    }
+  #goOnTidying(): void {
+    if (this.#tidying.next === null || !this.#leads) return;
+    this.#tidyStep = this.#tidy().then((isDone) => {
+      this.#tidyStep = null;
+      this.#owedPacks = this.#tidying.next === null ? 0 : this.#owedPacks - 1;
+      if (isDone) this.#goOnTidying();
+      this.#wakeIn(isDone && !this.#mustPause ? 0 : tickMillisOf(this.#host.packing));
+    });
   }
 
   async #flush(): Promise<void> {
@@ -200,22 +194,30 @@ export class Packer {
     if (isDone) this.#flushAt = NEVER;
   }
 
-  #beginTidyingIfDue({ packs }: Catalog): void {
+  #beginTidyingIfDue({ packs, bodyPack }: Catalog): void {
     const { next, dueMillis, hasFailed } = this.#tidying;
     if (next !== null || systemClock.now() < this.#tidyAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
-    this.#tidying = newSweep(false, this.#victims.choose(packs, this.#host.coldTier()?.through ?? 0));
+    this.#tidying = newSweep(
+      false,
+      this.#victims.choose(
+        packs.filter(({ id }) => id !== bodyPack),
+        this.#host.coldTier()?.through ?? 0,
+      ),
+    );
   }
 
   /** The sweep goes on after a failure, so that one pack that cannot be read holds up no other log. */
-  async #tidy(): Promise<void> {
+  async #tidy(): Promise<boolean> {
     const sweep = this.#tidying;
-    if (!(await this.#attempt('tidying', () => this.#step(sweep)))) sweep.hasFailed = true;
-    if (sweep.next !== null) return;
+    const isDone = await this.#attempt('tidying', () => this.#step(sweep));
+    sweep.hasFailed ||= !isDone;
+    if (sweep.next !== null) return isDone;
     if (!sweep.hasFailed) this.#errors.delete('tidying');
-    const pause = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.packing.packMillis);
-    this.#tidyAt = systemClock.now() + Math.max(tickMillisOf(this.#host.packing), pause);
+    const pauseMillis = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.packing.packMillis);
+    this.#tidyAt = systemClock.now() + Math.max(tickMillisOf(this.#host.packing), pauseMillis);
+    return isDone;
   }
 
   /** Takes a sweep further by one pack at most. */
@@ -230,6 +232,7 @@ export class Packer {
         'the scribes could not assemble a pack, so they are sent its bytes',
       );
       sweep.next = start;
+      this.sentPacks++;
       await this.#build(sweep, new PackBuilder(this.#host, false));
     }
   }
@@ -254,7 +257,8 @@ export class Packer {
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
     const readsArchive = builder.readsThrough(this.#host.coldTier()?.through ?? 0);
-    if (this.#leads) await builder.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
+    if (!isFlush) this.#readsArchive = readsArchive;
+    if (this.#leads) await builder.carryOut(readsArchive);
   }
 
   /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */
@@ -262,14 +266,14 @@ export class Packer {
     const { packing, packs } = this.#host;
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     if (!this.#leads) return catalog;
-    const { index, through, live, tailBytes } = catalog;
+    const { index, through, live, open, tailBytes } = catalog;
     this.#measured(tailBytes, maxTailBytesOf(packing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + packing.packMillis);
     if (tailBytes === 0) this.#errors.delete('packing');
-    // Packs are added only as `through` grows.
-    const told = `${through} ${live.length}`;
+    // Packs are added only as `through` grows, or from those that are open.
+    const told = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || told === this.#told) return catalog;
-    if (await this.#attempt('telling the scribes', () => packs.retain({ index, through, live }))) {
+    if (await this.#attempt('telling the scribes', () => packs.retain({ index, through, live, open }))) {
       this.#errors.delete('telling the scribes');
       this.#told = told;
     }
@@ -300,6 +304,8 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
 const MAX_SPACE_FACTOR = 1.5;
 /** The factor for packs in the archive, where space is cheap, and what is copied comes back to the scribes. */
 const MAX_COLD_SPACE_FACTOR = 8;
+/** Bodies lie in segments of the log, which a scribe lets take this multiple of them. */
+const SEGMENT_FACTOR = 1.2;
 const MIN_SMALL_PACKS = 16;
 const MAX_VICTIMS = 4096;
 
@@ -334,6 +340,7 @@ export class Victims {
 
 /** The packs that take more than `factor` times what is used of them, if all together do. */
 function wasteful(packs: readonly PackUsage[], factor: number): readonly PackUsage[] {
-  const excessOf = ({ bytes, usedBytes }: PackUsage): number => bytes - factor * Math.min(bytes, usedBytes);
+  const excessOf = ({ bytes, usedBytes, hasBodies }: PackUsage): number =>
+    bytes * (hasBodies ? SEGMENT_FACTOR : 1) - factor * Math.min(bytes, usedBytes);
   return packs.reduce((sum, pack) => sum + excessOf(pack), 0) > 0 ? packs.filter((pack) => excessOf(pack) > 0) : [];
 }

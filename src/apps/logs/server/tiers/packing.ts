@@ -27,3 +27,5 @@ export const extentBytesOf = ({ packBytes }: Packing): number => Math.ceil(packB
 export const maxTailBytesOf = ({ packBytes }: Packing): number => 2 * packBytes;
 /** The pause between two sweeps that tidy, and after a failure. */
 export const tickMillisOf = ({ packMillis }: Packing): number => Math.ceil(packMillis / 10);
+/** Bodies take no memory while their pack fills, so it can be larger. */
+export const bodyPackBytesOf = ({ packBytes }: Packing): number => 4 * packBytes;

@@ -23,7 +23,10 @@ const STALE: Answer = { status: TIER_STATUS.stale, value: 0 };
 const MAX_PACK_BYTES = 2 ** 32 - 1;
 
 export function applyPacking(logs: Logs, operation: Exclude<TierOperation, SetRetention>): Answer {
-  if (operation.kind === TIER_OPERATION.openPack) return { status: STATUS.done, value: logs.ledger.open() };
+  if (operation.kind === TIER_OPERATION.openPack) {
+    const pack = logs.ledger.open();
+    return pack === null ? STALE : { status: STATUS.done, value: pack };
+  }
   return operation.kind === TIER_OPERATION.cut ? cut(logs, operation) : commit(logs, operation);
 }
 

@@ -2,12 +2,13 @@
  * Where the packed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
  * plain numbers and not objects, and a short list of them is packed into a string, which takes a third of that again.
  */
-import type { Extent } from '../../format/tiers.ts';
+import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
 
 const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
 const MAX_PACKED = 32;
+const NONE: readonly number[] = [];
 
 /** The list that was unpacked last. One log is worked on at a time. */
 let unpacked = { text: '', numbers: [] as readonly number[] };
@@ -16,6 +17,8 @@ export class Extents {
   readonly #ledger: Ledger;
   #stored: string | number[] = '';
   #byteLength = 0;
+  /** The records of the extents that are in memory, by their first index. Null if there are none. */
+  #held: Map<number, Uint8Array> | null = null;
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
@@ -39,7 +42,7 @@ export class Extents {
   at(position: number): Extent {
     const numbers = this.#numbers;
     const start = position * FIELDS;
-    return {
+    const extent = {
       pack: numbers[start + FIELD.pack] as number,
       offset: numbers[start + FIELD.offset] as number,
       firstIndex: numbers[start + FIELD.firstIndex] as number,
@@ -47,6 +50,16 @@ export class Extents {
       bytes: numbers[start + FIELD.bytes] as number,
       oldestMillis: numbers[start + FIELD.oldestMillis] as number,
     };
+    return extent.pack === IN_MEMORY ? { ...extent, records: this.#held!.get(extent.firstIndex)! } : extent;
+  }
+
+  /** The first index of each extent that is in memory, in order. */
+  get inMemory(): Iterable<number> {
+    return this.#held?.keys() ?? NONE;
+  }
+
+  packAt(position: number): number {
+    return this.#numbers[position * FIELDS + FIELD.pack] as number;
   }
 
   bytesAt(position: number): number {
@@ -79,7 +92,12 @@ export class Extents {
       added.push(pack, offset, firstIndex, count, bytes, oldestMillis);
       this.#use(pack, bytes);
     }
-    for (const { pack, bytes } of this.slice(start, end)) this.#use(pack, -bytes);
+    for (const { pack, bytes, firstIndex } of this.slice(start, end)) {
+      this.#use(pack, -bytes);
+      if (this.#held?.delete(firstIndex) === true && this.#held.size === 0) this.#held = null;
+    }
+    for (const { firstIndex, records } of extents)
+      if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
     const after = numbers.splice(start * FIELDS).slice((end - start) * FIELDS);
     for (const number of added) numbers.push(number);
@@ -89,6 +107,7 @@ export class Extents {
 
   #use(pack: number, bytes: number): void {
     this.#ledger.use(pack, bytes);
+    this.#ledger.extents += Math.sign(bytes);
     this.#byteLength += bytes;
   }
 }

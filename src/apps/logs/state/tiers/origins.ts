@@ -2,7 +2,7 @@
  * Remembers in which commands the records of the tails have come, so that scribes can pack them from their own log. This is no
  * part of the state: a state machine that was restored knows none, and such records are sent to the scribes once more.
  */
-import { PackPlan } from '../../../../service.ts';
+import { PackPlan, type PackRange } from '../../../../service.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
 /** A smaller record travels in the plan: to name it takes 34 bytes, and each scribe must read and find it. */
@@ -14,6 +14,7 @@ const FIELDS = 3;
 export interface Source {
   readonly index: number;
   readonly command: Uint8Array;
+  readonly body: PackRange | undefined;
 }
 
 /** Whether a record is worth naming, and is a view of the command. Events and dead letters may be neither. */

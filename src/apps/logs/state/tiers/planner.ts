@@ -3,11 +3,13 @@
  * behind the query.
  */
 import { keepShape } from '../../../../service.ts';
+import { recordsOf } from '../../format/packed-page.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
-import { joined, recordAfter, recordTime } from '../../format/records.ts';
-import type { Extent, LogIdentity } from '../../format/tiers.ts';
+import { countOf, joined, recordTime } from '../../format/records.ts';
+import { type Extent, IN_MEMORY, type LogIdentity } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';
 import type { Logs } from './apply.ts';
+import { Ledger } from './ledger.ts';
 
 /** Logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
@@ -18,11 +20,14 @@ const MAX_EXTENT_BYTES = 1024 * 1024;
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
+/** What came in a body is not written again for the sake of merging, unless all logs have so many extents. Each takes 48 bytes. */
+const MAX_EXTENTS = 2 ** 20;
 
-export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query).sweep(logs);
+export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, logs.ledger).sweep(logs);
 
 class Planner {
   readonly #query: PlanQuery;
+  readonly #ledger: Ledger;
   readonly #extentBytes: number;
   readonly #victims: ReadonlySet<number>;
   readonly #plan = emptyPlan();
@@ -30,7 +35,8 @@ class Planner {
   #planned = 0;
   #visits = 0;
 
-  constructor(query: PlanQuery) {
+  constructor(query: PlanQuery, ledger: Ledger) {
+    this.#ledger = ledger;
     this.#query = query;
     this.#extentBytes = Math.max(1, Math.min(query.extentBytes, MAX_EXTENT_BYTES));
     this.#victims = new Set(query.victims);
@@ -54,23 +60,36 @@ class Planner {
     return this.#plan;
   }
 
-  /** Plans to pack the log's tail. Returns the index at which the plan became full, or null if it is through with the log. */
-  #flush({ log, id }: LogIdentity, { tail, origins }: Records, start: number): number | null {
+  /** Plans to pack what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
+  #flush(identity: LogIdentity, records: Records, start: number): number | null {
+    const { extents, tail } = records;
+    for (const firstIndex of extents.inMemory) {
+      if (firstIndex < start) continue;
+      if (this.#isFull) return firstIndex;
+      const extent = records.ownPartOf(records.positionOf(firstIndex));
+      this.#flushRun(identity, records, firstIndex, [recordsOf(extent, extent.records!)]);
+    }
     for (let firstIndex = Math.max(start, tail.firstIndex); firstIndex < tail.nextIndex; ) {
       if (this.#isFull) return firstIndex;
-      const parts = [...tail.read(firstIndex, Number.POSITIVE_INFINITY, this.#extentBytes)];
-      let [count, bytes] = [0, 0];
-      for (const part of parts) {
-        for (let at = 0; at < part.length; at = recordAfter(part, at)) count++;
-        bytes += part.length;
-      }
-      const move = { log, id, firstIndex, count, bytes, oldestMillis: recordTime(parts[0]!, 0) };
-      const planned = this.#query.isLocal ? (origins?.planFor(firstIndex, count, parts) ?? null) : null;
-      this.#plan.flushes.push({ move, isPlan: planned !== null, content: planned ?? joined(parts) });
-      this.#count(bytes);
-      firstIndex += count;
+      firstIndex += this.#flushRun(identity, records, firstIndex, [
+        ...tail.read(firstIndex, Number.POSITIVE_INFINITY, this.#extentBytes),
+      ]);
     }
     return null;
+  }
+
+  /** Returns the number of records. */
+  #flushRun({ log, id }: LogIdentity, { origins }: Records, firstIndex: number, parts: readonly Uint8Array[]): number {
+    let [count, bytes] = [0, 0];
+    for (const part of parts) {
+      count += countOf(part);
+      bytes += part.length;
+    }
+    const move = { log, id, firstIndex, count, bytes, oldestMillis: recordTime(parts[0]!, 0) };
+    const planned = this.#query.isLocal ? (origins?.planFor(firstIndex, count, parts) ?? null) : null;
+    this.#plan.flushes.push({ move, isPlan: planned !== null, content: planned ?? joined(parts) });
+    this.#count(bytes);
+    return count;
   }
 
   #tidy(identity: LogIdentity, records: Records, start: number): number | null {
@@ -97,16 +116,27 @@ class Planner {
    * times only, and leaves a log a few small extents for each full one, however many records it has.
    */
   #repackAt(records: Records, position: number): Extent[] {
+    if (records.extents.packAt(position) === IN_MEMORY) return [];
     const full = this.#extentBytes / 2;
     const last = Math.min(records.extents.length, position + MAX_MERGED);
     let end = position;
     let sum = 0;
-    for (; end < last && sum < full && records.extents.bytesAt(end) < full; end++) sum += records.extents.bytesAt(end);
+    for (
+      ;
+      end < last && sum < full && records.extents.bytesAt(end) < full && this.#mayMerge(records.extents.packAt(end));
+      end++
+    )
+      sum += records.extents.bytesAt(end);
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
       return Array.from({ length: end - position }, (_, at) => records.ownPartOf(position + at));
     const isDue = this.#victims.has(records.extents.at(position).pack) || records.hasForeignEnd(position);
     return isDue ? [records.ownPartOf(position)] : [];
+  }
+
+  #mayMerge(pack: number): boolean {
+    const stays = this.#ledger.hasBodies(pack) && this.#ledger.extents < MAX_EXTENTS && !this.#victims.has(pack);
+    return pack !== IN_MEMORY && !stays;
   }
 
   #count(bytes: number): void {
@@ -116,15 +146,18 @@ class Planner {
 }
 
 keepShape(
-  new Planner({
-    isFlush: true,
-    isLocal: true,
-    victims: [],
-    extentBytes: 1,
-    from: SWEEP_START,
-    enoughBytes: 0,
-    nowMillis: 0,
-  }),
+  new Planner(
+    {
+      isFlush: true,
+      isLocal: true,
+      victims: [],
+      extentBytes: 1,
+      from: SWEEP_START,
+      enoughBytes: 0,
+      nowMillis: 0,
+    },
+    new Ledger(),
+  ),
 );
 
 /**

@@ -1,0 +1,77 @@
+// Reads parts of files that are open for direct I/O, at any offset and into any memory, off the JavaScript thread.
+#ifndef SCRIPTORIUM_ADDON_READ_AT_H_
+#define SCRIPTORIUM_ADDON_READ_AT_H_
+
+#include <napi.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <memory>
+#include <vector>
+
+#include "addon/addon_task.h"
+#include "addon/addon_values.h"
+#include "base/aligned_buffer.h"
+
+namespace scriptorium::addon {
+
+struct FileRead {
+  int descriptor;
+  uint64_t position;
+  std::span<uint8_t> into;
+  // The number of bytes read, or the negated errno.
+  int64_t result = 0;
+
+  // The disk fills `into` itself if all is aligned.
+  void Run() {
+    constexpr size_t kAlignment = 4096, kBounceBytes = (1 << 20) + kAlignment;
+    thread_local AlignedBuffer bounce(kBounceBytes, kAlignment);
+    for (std::span<uint8_t> rest = into; !rest.empty(); rest = into.subspan(static_cast<size_t>(result))) {
+      const uint64_t at = position + static_cast<uint64_t>(result);
+      const size_t skipped = at % kAlignment;
+      const bool is_aligned = (at | rest.size() | reinterpret_cast<uintptr_t>(rest.data())) % kAlignment == 0;
+      const size_t wanted = std::min<size_t>(RoundUp(skipped + rest.size(), kAlignment), kBounceBytes);
+      const ssize_t got =
+          ::pread(descriptor, is_aligned ? rest.data() : bounce.data(), wanted, static_cast<off_t>(at - skipped));
+      if (got < 0 && errno == EINTR) continue;
+      if (got < 0) result = -errno;
+      if (got <= static_cast<ssize_t>(skipped)) return;
+      const size_t bytes = std::min(static_cast<size_t>(got) - skipped, rest.size());
+      if (!is_aligned) std::memcpy(rest.data(), bounce.data() + skipped, bytes);
+      result += static_cast<int64_t>(bytes);
+    }
+  }
+};
+
+// Takes a descriptor, a position and memory for each read. Resolves with the result of each.
+inline Napi::Value ReadAt(const Napi::CallbackInfo& info) {
+  auto reads = std::make_shared<std::vector<FileRead>>();
+  auto memory = std::make_shared<std::vector<Napi::ObjectReference>>();
+  for (size_t at = 0; at < info.Length(); at += 3) {
+    Result<uint64_t> descriptor = ToInteger(info[at], "descriptor"), position = ToInteger(info[at + 1], "position");
+    Result<std::span<const uint8_t>> into = ToBytes(info[at + 2], "into");
+    if (!descriptor.ok()) return Rejected(info.Env(), descriptor.status());
+    if (!position.ok() || !into.ok()) return Rejected(info.Env(), into.ok() ? position.status() : into.status());
+    memory->push_back(Napi::Persistent(info[at + 2].As<Napi::Object>()));
+    reads->push_back({static_cast<int>(descriptor.value()),
+                      position.value(),
+                      {const_cast<uint8_t*>(into.value().data()), into.value().size()}});
+  }
+  return Task::Start(
+      info.Env(),
+      [reads] {
+        for (FileRead& read : *reads) read.Run();
+        return Status();
+      },
+      [reads, memory](Napi::Env env) -> Napi::Value {
+        Napi::Array results = Napi::Array::New(env, reads->size());
+        for (uint32_t at = 0; at < reads->size(); ++at) results[at] = static_cast<double>((*reads)[at].result);
+        return results;
+      });
+}
+
+}  // namespace scriptorium::addon
+
+#endif  // SCRIPTORIUM_ADDON_READ_AT_H_

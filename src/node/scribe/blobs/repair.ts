@@ -1,0 +1,250 @@
+/**
+ * Fetches the blobs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
+ * and then, to find damage before the last good copy has some too. It needs no leader.
+ */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
+import { describeObject, listObjects } from '../../../net/rpc/objects.ts';
+import { type FoundPack, findPacks, listPacks, newestCatalog, type PackList } from '../../../net/rpc/packs.ts';
+import { withPeers } from '../../../net/rpc/peers.ts';
+import type { Access } from '../../../net/security.ts';
+import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
+import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
+import { BLOB_BLOCK_BYTES, type BlobId, type Piece } from '../../../wire/blob.ts';
+import type { ListedObject } from '../../../wire/blob-protocol.ts';
+import type { ObjectId, Proof } from '../../../wire/objects.ts';
+import type { PackAssembler } from './assembler.ts';
+import type { BulkScanner } from './bulk-scanner.ts';
+import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
+import type { PackKeeper } from './pack-keeper.ts';
+import { RepairRounds } from './repair-rounds.ts';
+
+const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
+/** Within these bounds, the scrubber rests a hundred times as long as its pass took. */
+const MIN_SCRUB_PAUSE_MILLIS = 2000;
+const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
+/** A round ends after so long, lest a snapshot that the log waits for stand behind all packs. */
+const ROUND_MILLIS = 5000;
+
+const indexOf = ({ proven }: ListedObject): number => proven?.snapshot.id.index ?? 0;
+
+export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
+  readonly access: Access;
+  readonly log: Logger;
+  /** Addresses of the other scribes; null while this disk may store nothing. */
+  peers(): readonly string[] | null;
+  /** So many of them, with this scribe if it votes, include one of each quorum. */
+  enough(): number;
+  /** A scribe that is to become a voter is not throttled, or it might never catch up with the writers. */
+  isJoining(): boolean;
+  /** The entry after which the log starts, and its last one. */
+  logStart(): number;
+  tail(): number;
+}
+
+interface RepairParts {
+  readonly options: RepairOptions;
+  readonly files: BlobFiles;
+  readonly labels: ObjectStore;
+  readonly objects: ObjectKeeper;
+  readonly packs: PackKeeper;
+  readonly assembler: PackAssembler;
+  readonly scanner: BulkScanner;
+}
+
+export class BlobRepair {
+  readonly rounds: RepairRounds;
+  /** As of the last round. */
+  missingObjects: readonly ListedObject[] = [];
+  missingPacks: readonly Pick<FoundPack, 'id' | 'size'>[] = [];
+  readonly repaired = { objects: 0, packs: 0 };
+  /** True if the last round has left this scribe with the code and the packs of its peers, and they cannot have got much more. */
+  hasCaughtUp = false;
+  readonly #store: RepairParts;
+  #cancelScrub = (): void => {};
+
+  constructor(store: RepairParts) {
+    const { access, log, peers, isJoining } = store.options;
+    this.#store = store;
+    this.rounds = new RepairRounds(log, async () => {
+      const addresses = peers();
+      if (addresses === null) return [];
+      const mending = withPeers(access, addresses, this.rounds.signal, (links) => this.#mend(links));
+      return await mending.finally(() => isJoining() && this.rounds.soon());
+    });
+    void this.#scrub();
+  }
+
+  stop(): void {
+    this.rounds.stop();
+    this.#cancelScrub();
+  }
+
+  /** Whether this disk should have more of a pack than it has, damaged or not. */
+  isShortOf({ id, size }: Pick<FoundPack, 'id' | 'size'>): boolean {
+    const { files, packs, assembler } = this.#store;
+    const copy = files.find(id);
+    if (!packs.wants(id) || assembler.isPlanned(id)) return false;
+    return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.blocks * BLOB_BLOCK_BYTES < size));
+  }
+
+  /** A peer that does not answer is no error here: its own status tells that. */
+  async #mend(links: readonly BlobHolder[]): Promise<readonly unknown[]> {
+    const { files, labels, objects, options } = this.#store;
+    const errors: unknown[] = [];
+    const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
+    const enough = options.enough();
+    const [described, { answers }] = await Promise.all([listObjects(links, enough), listPacks(links, enough)]);
+    const listed = described.answers
+      .flatMap((list) => list.objects)
+      .filter(({ proven }) => proven === null || options.takes(proven.snapshot));
+    for (const { id, proven } of listed)
+      if (proven !== null && labels.find(id) !== undefined) await attempt(objects.prove(id, proven.proof));
+    const wanted = this.#wantedObjects(listed);
+    if (described.answers.length > 0) this.missingObjects = wanted;
+    for (const object of labels.all)
+      if (!labels.isWhole(object)) await attempt(this.#fetchObject(links, object.id, object.proof, 0));
+    for (const object of wanted)
+      await attempt(this.#fetchObject(links, object.id, object.proven?.proof ?? null, indexOf(object)));
+    const hasPacks = await this.#mendPacks(answers, Math.max(0, ...listed.map(indexOf)), errors);
+    // What its holders no longer have was deleted meanwhile.
+    const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
+    const heard = Math.min(answers.length, described.answers.length);
+    this.hasCaughtUp = 2 * heard >= links.length && hasPacks && failures.every(isCorrupt);
+    if (heard > 0 && heard === links.length && hasPacks && errors.length === 0 && !this.#isStartMissing) {
+      for (const id of labels.unknown) labels.drop(id);
+      files.kept.forgetUnknown();
+    }
+    return failures;
+  }
+
+  get #isStartMissing(): boolean {
+    const logStart = this.#store.options.logStart();
+    return logStart > 0 && this.#store.labels.atStart(logStart) === null;
+  }
+
+  /** Of the objects that this scribe lacks: all bundles, the snapshot that the log starts after, and the newest one. Older ones may have been dropped on purpose. */
+  #wantedObjects(listed: readonly ListedObject[]): readonly ListedObject[] {
+    const { labels, options } = this.#store;
+    const newestFirst = listed.toSorted(
+      (one, other) => indexOf(other) - indexOf(one) || Number(other.isWhole) - Number(one.isWhole),
+    );
+    const wanted = [
+      ...listed.filter(({ proven }) => proven === null),
+      newestFirst.find((object) => this.#isStartMissing && indexOf(object) === options.logStart()),
+      newestFirst.find((object) => indexOf(object) > (labels.newest?.id.index ?? 0)),
+    ].filter((object) => object !== undefined);
+    const absent = wanted.filter(({ id }) => labels.find(id) === undefined);
+    return [...new Map(absent.map((object) => [object.id, object])).values()];
+  }
+
+  /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that is not throttled, or it might never catch up. */
+  async #fetchObject(holders: readonly BlobHolder[], id: ObjectId, proof: Proof | null, covers: number): Promise<void> {
+    const { labels, objects, options } = this.#store;
+    const damaged = labels.find(id);
+    const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
+    const { kind, bytes } = descriptor;
+    const pieces = this.#read(holders, id, bytes, () => covers > options.tail());
+    await objects.store(kind, pieces, () => ({ descriptor, proof }), { bytes, covers });
+    if (damaged !== undefined) this.repaired.objects++;
+    options.log.info(
+      { id, kind, bytes },
+      damaged ? 'a damaged object was repaired from the other scribes' : 'an object was copied to this disk',
+    );
+  }
+
+  /** Resolves with whether there was little to do, and all of it was tried. `covered`: the last entry of the peers' snapshots. */
+  async #mendPacks(lists: readonly PackList[], covered: number, errors: unknown[]): Promise<boolean> {
+    const { files, packs, scanner, options } = this.#store;
+    await scanner.scan();
+    packs.hear(newestCatalog(lists));
+    const { found, lost } = findPacks(lists, packs.catalog);
+    // What this scribe's own log is going to bring is not fetched. A new scribe may never get the log before a snapshot.
+    const due = found.filter(
+      ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
+    );
+    const elsewhere = new Set(found.map(({ id }) => id));
+    const nowhere = [
+      ...lost.filter((id) => !packs.catalog.open.includes(id)).map((id) => ({ id, size: 0 })),
+      ...files.packs,
+    ].filter(({ id }) => !elsewhere.has(id));
+    const isWanted = (pack: Pick<FoundPack, 'id' | 'size'>): boolean =>
+      !packs.isArriving(pack.id) &&
+      (this.isShortOf(pack) || (packs.wants(pack.id) && files.find(pack.id)?.isDamaged === true));
+    this.missingPacks = [...due, ...nowhere].filter(isWanted);
+    const gone = nowhere.find(isWanted);
+    if (gone !== undefined)
+      errors.push(new ScriptoriumError('CORRUPT', `no other scribe that answers has pack ${gone.id}`));
+    const isLittle = due.filter((pack) => isWanted(pack) && files.find(pack.id) === undefined).length <= 1;
+    this.hasCaughtUp &&= isLittle;
+    let spentMillis = 0;
+    for (const pack of due) {
+      this.rounds.signal.throwIfAborted();
+      if (!isWanted(pack)) continue;
+      if (spentMillis > ROUND_MILLIS) {
+        this.rounds.soon();
+        return false;
+      }
+      const since = systemClock.now();
+      await this.#fetchPack(pack).then(
+        () => (spentMillis += systemClock.now() - since),
+        (error: unknown) => errors.push(error),
+      );
+    }
+    return isLittle;
+  }
+
+  /** A first copy is worth having even with blocks that are lost everywhere. A damaged one is replaced only by a whole one. */
+  async #fetchPack({ id, size, sources }: FoundPack): Promise<void> {
+    const { files, packs, options } = this.#store;
+    const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
+    const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
+    if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of pack ${id} is cut short`);
+    let isWhole = true;
+    await packs.store(
+      id,
+      bytes,
+      this.#read(sources, id, bytes, options.isJoining, isDamaged ? undefined : () => (isWhole = false)),
+    );
+    if (!isWhole) await files.verify(id); // notes the damage
+    if (!isDamaged) return;
+    this.repaired.packs++;
+    options.log.info({ id }, 'a damaged pack was repaired from the other scribes');
+  }
+
+  async *#read(
+    peers: readonly BlobSource[],
+    id: BlobId,
+    size: number,
+    isUrgent: () => boolean,
+    onLost?: () => void,
+  ): AsyncGenerator<Piece, void> {
+    const { files } = this.#store;
+    const sources = files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
+    yield* this.rounds.throttled(readBlob(sources, id, size, { onLost }), isUrgent);
+  }
+
+  /** Begins with the objects, and then at another pack each time, so that a scribe which is often restarted still reads them all. */
+  async #scrub(): Promise<void> {
+    const { files, labels, options } = this.#store;
+    const logStart = options.logStart();
+    // The journal scrubs the bodies that are still in the log.
+    const packs = files.packs.filter(({ lastIndex }) => lastIndex <= logStart);
+    const first = systemClock.wallMillis() % Math.max(1, packs.length);
+    const since = systemClock.now();
+    for (const { id } of [...labels.all, ...packs.slice(first), ...packs.slice(0, first)]) {
+      // Damage is reported through `onDamage`.
+      await files
+        .verify(id, (bytes) => this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI))
+        .catch(() => {});
+      if (this.rounds.signal.aborted) return;
+    }
+    await files.folder.scrub(this.rounds.signal).catch(() => {}); // one copy will do until the next pass
+    if (this.rounds.signal.aborted) return;
+    const pause = Math.min(MAX_SCRUB_PAUSE_MILLIS, MIN_SCRUB_PAUSE_MILLIS + 100 * (systemClock.now() - since));
+    this.#cancelScrub = systemClock.setTimer(pause, () => void this.#scrub());
+  }
+}

@@ -1,0 +1,207 @@
+/** A scribe's answers to requests for blobs, one instance for each link. Uploads and holds end with their link. */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type BlobId, blocksIn, checked, type Piece, pieceIn } from '../../../wire/blob.ts';
+import type { BlobAnswer, BlobCall, ListedObject, NewBlob } from '../../../wire/blob-protocol.ts';
+import { codeHashOf, type Descriptor, MAX_BLOCKS, type ObjectId, type Proof } from '../../../wire/objects.ts';
+import { blocksTouchedBy } from '../../../wire/pack.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
+import type { RangeReceiver } from './range-reads.ts';
+import type { BlobStore } from './store.ts';
+
+/** A writer that sends nothing for this long has given up, even if its link stays. A state machine may take long for a block. */
+const ABANDONED_MILLIS = { pack: 10_000, bundle: 60_000, snapshot: 300_000 };
+const MAX_UPLOADS = 16;
+
+/** The pieces of one blob on their way from a link to the disk. */
+class Upload {
+  /** Settles when the blob is durable, or has failed. */
+  readonly stored: Promise<void>;
+  readonly #blob: NewBlob;
+  /** Null stands for the end. */
+  readonly #queue: ({ readonly piece: Piece; readonly written: () => void } | null)[] = [];
+  #blocks = 0;
+  #descriptor: Descriptor | null = null;
+  #wake = (): void => {};
+  #isAbandoned = false;
+
+  constructor({ packs, objects }: BlobStore, blob: NewBlob) {
+    this.#blob = blob;
+    this.stored =
+      blob.kind === 'pack'
+        ? packs.store(blob.id, blob.size, this.#pieces())
+        : objects.store(blob.kind, this.#pieces(), () => ({ descriptor: this.#descriptor!, proof: null }));
+  }
+
+  /** Resolves when the piece is written. */
+  add(block: number, piece: Piece): Promise<void> {
+    const end = block + blocksIn(piece.data.length);
+    this.#expect(
+      block === this.#blocks &&
+        end <= blocksIn(this.#blob.kind === 'pack' ? this.#blob.size : MAX_BLOCKS * SNAPSHOT_BLOCK_BYTES),
+    );
+    this.#blocks = end;
+    const written = new Promise<void>((resolve) => this.#queue.push({ piece, written: resolve }));
+    this.#wake();
+    return Promise.race([written, this.stored]);
+  }
+
+  complete(descriptor: Descriptor | null): Promise<void> {
+    const blob = this.#blob;
+    this.#expect(blob.kind === 'pack' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
+    this.#descriptor = descriptor;
+    this.#queue.push(null);
+    this.#wake();
+    return this.stored;
+  }
+
+  /** An upload that has arrived in full is still stored. */
+  abandon(): void {
+    this.#isAbandoned = true;
+    this.#wake();
+  }
+
+  #expect(isInOrder: boolean): void {
+    if (isInOrder && !this.#queue.includes(null)) return;
+    this.abandon();
+    throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are not those that it has announced');
+  }
+
+  async *#pieces(): AsyncGenerator<Piece, void> {
+    for (let next = this.#queue.shift(); next !== null; next = this.#queue.shift()) {
+      if (next !== undefined) {
+        yield next.piece;
+        next.written();
+        continue;
+      }
+      if (this.#isAbandoned) throw new ScriptoriumError('UNREACHABLE', 'the upload was given up');
+      const cancel = systemClock.setTimer(ABANDONED_MILLIS[this.#blob.kind], () => this.abandon());
+      await new Promise<void>((resolve) => (this.#wake = resolve)).finally(cancel);
+    }
+  }
+}
+
+export class BlobService {
+  readonly #store: BlobStore;
+  readonly #uploads = new Map<number, Upload>();
+  /** Why the last upload has failed, for those of its calls that come later. */
+  #failure: unknown = new ScriptoriumError('UNREACHABLE', 'there is no such upload on this link');
+
+  constructor(store: BlobStore) {
+    this.#store = store;
+  }
+
+  /** Resolves with null if `receiver` was sent the answer. Does not use the bytes of `call` after it has returned. */
+  async call(call: BlobCall, receiver: RangeReceiver): Promise<BlobAnswer | null> {
+    const { files, labels, packs, scanner, assembler, reads, keys } = this.#store;
+    switch (call.kind) {
+      case 'readBlob':
+        this.#hold(call.id);
+        return await reads.serve([call], receiver);
+      case 'readRanges':
+        keys.check(call.ranges, call.mac);
+        return await reads.serve(call.ranges.map(blocksTouchedBy), receiver);
+      case 'askTicketKey':
+        return { kind: 'ticketKey', key: keys.current() };
+      case 'listObjects':
+        return { kind: 'objectList', objects: this.#listObjects() };
+      case 'describeObject': {
+        const object = labels.find(call.id);
+        if (object === undefined) throw new ScriptoriumError('RANGE_GONE', 'this scribe has no such object');
+        this.#hold(call.id);
+        return { kind: 'objectDescription', descriptor: object.descriptor };
+      }
+      case 'listPacks': {
+        await scanner.scan();
+        const listed = files.packs.map((pack) => ({
+          ...pack,
+          lastIndex: assembler.plannedAt(pack.id) ?? pack.lastIndex,
+        }));
+        return { kind: 'packList', catalog: files.catalog, packs: listed };
+      }
+      case 'askSpace':
+        return { kind: 'space', bytes: await packs.spaceForBodies(call.bytes) };
+      default:
+        await this.#change(call);
+        return { kind: 'noted' };
+    }
+  }
+
+  close(): void {
+    for (const upload of this.#uploads.values()) upload.abandon();
+    this.#store.packs.release(this);
+    this.#store.options.holds.left(this);
+  }
+
+  async #change(call: BlobCall): Promise<void> {
+    const { files, labels, packs, scanner, assembler, options, missed } = this.#store;
+    switch (call.kind) {
+      case 'beginBlob':
+        return this.#begin(call.upload, call.blob);
+      case 'writeBlob':
+        return await this.#uploadOf(call).add(call.block, checked(pieceIn(Buffer.from(call.piece)), 'the upload'));
+      case 'completeBlob':
+        return await this.#uploadOf(call).complete(call.descriptor);
+      case 'proveObject':
+        return await this.#prove(call.id, call.proof);
+      case 'discardObject':
+        return labels.unproven.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
+      case 'awaitPack':
+        return await scanner.reach(call.plan).then(() => assembler.assembled(call.pack));
+      case 'keepBodies':
+        return await scanner.reach(call.through).then(() => scanner.keep());
+      case 'retainPacks': {
+        if (!packs.hear(call.catalog)) return;
+        const isAbsent = (id: number): boolean =>
+          id <= scanner.scanned && packs.wants(id) && files.find(id) === undefined;
+        return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
+      }
+      case 'archived':
+        return options.archive.hear(call.report);
+      case 'holdPacks':
+        return packs.hold(this);
+    }
+  }
+
+  #begin(number: number, blob: NewBlob): void {
+    if (this.#uploads.size >= MAX_UPLOADS || this.#uploads.has(number))
+      throw new ScriptoriumError('OVERLOADED', 'too many blobs are sent at once');
+    const upload = new Upload(this.#store, blob);
+    this.#uploads.set(number, upload);
+    const failed = (error: unknown): void => {
+      this.#failure = error;
+      this.#store.missed();
+    };
+    void upload.stored.catch(failed).then(() => this.#uploads.delete(number));
+  }
+
+  #uploadOf(call: { readonly upload: number }): Upload {
+    const upload = this.#uploads.get(call.upload);
+    if (upload === undefined) throw this.#failure;
+    return upload;
+  }
+
+  #hold(id: BlobId): void {
+    const index = typeof id === 'string' ? this.#store.labels.find(id)?.snapshot?.id.index : undefined;
+    if (index !== undefined) this.#store.options.holds.reads(this, index);
+  }
+
+  async #prove(id: ObjectId, proof: Proof): Promise<void> {
+    const object = this.#store.labels.find(id);
+    if (object === undefined) this.#store.missed();
+    // A worker's word replaces an earlier one, even if its clock is behind.
+    const provenMillis = Math.max(proof.provenMillis, (object?.proof?.provenMillis ?? -1) + 1);
+    await this.#store.objects.prove(id, { ...proof, provenMillis });
+  }
+
+  #listObjects(): ListedObject[] {
+    const { labels } = this.#store;
+    return labels.all.flatMap((object) => {
+      const { id, snapshot, proof, descriptor } = object;
+      const proven = snapshot === null || proof === null ? null : { snapshot, proof };
+      return snapshot !== null && proven === null
+        ? []
+        : { id, isWhole: labels.isWhole(object), codeHash: codeHashOf(descriptor), proven };
+    });
+  }
+}

@@ -1,0 +1,152 @@
+/** The blob store of a running scribe: puts its parts together, and compacts kept segments. */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { IncompleteObject, ScribeStatus } from '../../../net/status/status.ts';
+import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
+import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
+import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
+import type { ArchiveReport } from '../../../wire/blob-protocol.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { Holds } from '../retention/holds.ts';
+import type { Unarchived } from '../retention/plan.ts';
+import { PackAssembler } from './assembler.ts';
+import { BulkScanner, type ScannerOptions } from './bulk-scanner.ts';
+import { ObjectKeeper, type ObjectKeeperOptions } from './object-keeper.ts';
+import { type KeeperOptions, PackKeeper } from './pack-keeper.ts';
+import { RangeReads } from './range-reads.ts';
+import { BlobRepair, type RepairOptions } from './repair.ts';
+import { TicketKeys } from './ticket-keys.ts';
+
+const COMPACTION_MILLIS = 1000;
+/** So that a status stays small. */
+const MAX_LISTED = 16;
+
+export interface BlobStoreOptions
+  extends RepairOptions,
+    Omit<KeeperOptions, 'files' | 'checkMember'>,
+    Omit<ObjectKeeperOptions, 'checkMember'>,
+    Pick<ScannerOptions, 'journal' | 'has'> {
+  readonly holds: Holds;
+  readonly archive: Unarchived & { hear(report: ArchiveReport): void };
+  damaged(): void;
+}
+
+export class BlobStore {
+  readonly options: BlobStoreOptions;
+  readonly files: BlobFiles;
+  readonly labels: ObjectStore;
+  readonly objects: ObjectKeeper;
+  readonly packs: PackKeeper;
+  readonly assembler: PackAssembler;
+  readonly scanner: BulkScanner;
+  readonly reads: RangeReads;
+  readonly keys = new TicketKeys(systemClock);
+  readonly repair: BlobRepair;
+  readonly #compaction: PeriodicTask;
+  #compacting: Promise<void> = Promise.resolve();
+
+  constructor(options: BlobStoreOptions) {
+    const { labels, journal, log } = options;
+    const { files } = labels;
+    const checkMember = (): void => {
+      if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
+      if (options.peers() === null)
+        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
+    };
+    [this.options, this.files, this.labels] = [options, files, labels];
+    this.objects = new ObjectKeeper({ ...options, checkMember });
+    // The packs that a waiting plan reads are not deleted yet.
+    const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
+    this.packs = new PackKeeper({ ...options, files, checkMember, reached });
+    this.assembler = new PackAssembler(this.packs, (...wanted) => journal.read(CLUSTER_SUBLOG, ...wanted), this.missed);
+    this.scanner = new BulkScanner({
+      ...options,
+      files,
+      wants: (id) => this.packs.wants(id),
+      planned: (id, index) => this.assembler.add(id, index),
+    });
+    this.reads = new RangeReads(files, this.scanner);
+    this.repair = new BlobRepair(this);
+    this.#compaction = new PeriodicTask(COMPACTION_MILLIS, () => (this.#compacting = this.#compact()), warnIn(log));
+    files.onDamage = (id, why) => {
+      log.error({ id, why }, 'a blob is damaged on this disk; it is asked of the other scribes');
+      options.damaged();
+      this.missed();
+    };
+  }
+
+  /** Call this when other scribes may have got something that this one has not. */
+  readonly missed = (): void => this.repair.rounds.soon();
+
+  /** Call this when the log may have grown, or more of it may be committed. */
+  heardLog(): void {
+    if (this.repair.rounds.signal.aborted) return;
+    this.packs.heardLog();
+    this.scanner.heardLog();
+  }
+
+  status(): Pick<ScribeStatus, 'objects' | 'packs'> {
+    const { files, labels, repair } = this;
+    const [{ packs }, { lastError }] = [files, repair.rounds];
+    const damaged = labels.all
+      .filter((object) => !labels.isWhole(object))
+      .map(({ id, snapshot }) => incomplete(id, snapshot));
+    const missing = repair.missingObjects.filter(({ id }) => labels.find(id) === undefined);
+    for (const id of labels.unknown) damaged.push({ id, kind: 'snapshot', index: null });
+    return {
+      objects: {
+        held: labels.all.length,
+        bytes: labels.all.reduce((sum, { descriptor }) => sum + descriptor.bytes, 0),
+        damaged: damaged.slice(0, MAX_LISTED),
+        missing: missing.slice(0, MAX_LISTED).map(({ id, proven }) => incomplete(id, proven?.snapshot ?? null)),
+        repaired: repair.repaired.objects,
+        lastError,
+      },
+      packs: {
+        held: packs.length,
+        bytes: packs.reduce((sum, { size }) => sum + size, 0),
+        spaceBytes: this.packs.spaceBytes,
+        missing: repair.missingPacks.filter((pack) => repair.isShortOf(pack)).length,
+        damaged: packs.filter(({ id }) => files.find(id)!.isDamaged).length,
+        repaired: repair.repaired.packs,
+        isFull: this.packs.isFull,
+        lastError,
+      },
+    };
+  }
+
+  /** Begins no more work. */
+  halt(): void {
+    this.repair.stop();
+    this.#compaction.stop();
+  }
+
+  /** Resolves when nothing writes to the disk any more. The links must have been closed. */
+  async stop(): Promise<void> {
+    this.halt();
+    await Promise.allSettled([this.packs.stop(), this.#compacting, this.scanner.settled(), ...this.objects.arriving]);
+    await this.labels.settled();
+    await this.files.close();
+  }
+
+  /** Gives the packs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */
+  async #compact(): Promise<void> {
+    const { files, repair } = this;
+    for (;;) {
+      await this.scanner.sweep();
+      const victims = files.kept.victims().find((packs) => packs.every((id) => files.find(id)?.isWhole));
+      if (victims === undefined || repair.rounds.signal.aborted) return;
+      for (const id of victims) {
+        const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.packs.isFull);
+        if (!(await this.packs.rewrite(id, pieces))) return;
+      }
+    }
+  }
+}
+
+const incomplete = (id: string, snapshot: Snapshot | null): IncompleteObject => ({
+  id,
+  kind: snapshot === null ? 'bundle' : 'snapshot',
+  index: snapshot?.id.index ?? null,
+});

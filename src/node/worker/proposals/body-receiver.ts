@@ -1,0 +1,61 @@
+/** Collects and checks the pieces of the bodies that come over one link. A body of one piece is not copied. */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_BODY_BYTES } from '../../../core/limits.ts';
+import { BODY_PIECE_BYTES, type Body } from '../../../wire/batch/bulk.ts';
+import { blocksIn, checked, pieceIn } from '../../../wire/blob.ts';
+import { badFrame } from '../../../wire/byte-reader.ts';
+
+/** Pieces of unfinished bodies, on all links of a process. */
+const MAX_HELD_PIECES = 128;
+/** At that bound, a body that has taken so long makes way. */
+const SLOW_MILLIS = 5000;
+
+let heldPieces = 0;
+/** When each has begun, the oldest first. */
+const receiving = new Map<BodyReceiver, number>();
+
+export class BodyReceiver {
+  /** Fewer than `#count` if the body has had to make way. */
+  #pieces: Uint8Array[] = [];
+  #count = 0;
+
+  /** Takes a piece that is not the last. Throws BAD_FRAME. */
+  add(piece: Uint8Array): void {
+    if (++this.#count * BODY_PIECE_BYTES >= MAX_BODY_BYTES) throw badFrame('a body beyond its limit');
+    check(piece, BODY_PIECE_BYTES);
+    const now = systemClock.now();
+    if (this.#count === 1) receiving.set(this, now);
+    if (!receiving.has(this)) return;
+    this.#pieces.push(Buffer.from(piece));
+    if (++heldPieces <= MAX_HELD_PIECES) return;
+    const [oldest, since] = receiving.entries().next().value!;
+    (now - since > SLOW_MILLIS ? oldest : [...receiving.keys()].at(-1)!).release();
+  }
+
+  /** Returns the body, or OVERLOADED if it has had to make way. Throws BAD_FRAME. */
+  finish(length: number, last: Uint8Array): Body | ScriptoriumError {
+    const [pieces, count] = [[...this.#pieces, last], this.#count];
+    this.release();
+    this.#count = 0;
+    check(last, length - count * BODY_PIECE_BYTES);
+    return pieces.length > count
+      ? { length, pieces }
+      : new ScriptoriumError('OVERLOADED', 'too many large bodies arrive at once; retry');
+  }
+
+  release(): void {
+    receiving.delete(this);
+    heldPieces -= this.#pieces.length;
+    this.#pieces = [];
+  }
+}
+
+function check(piece: Uint8Array, length: number): void {
+  try {
+    if (length > BODY_PIECE_BYTES) throw new Error('a piece is missing');
+    checked(pieceIn(piece, blocksIn(length)), 'it');
+  } catch (error) {
+    throw badFrame(`a damaged body: ${(error as Error).message}`);
+  }
+}

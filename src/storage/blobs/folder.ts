@@ -1,0 +1,172 @@
+/**
+ * The folder `blobs` beside a journal, whose lock covers it too. Besides the blobs it has small files of metadata, and a reserve
+ * of disk space: the snapshot that frees a full disk is written into that. docs/internals/disk-format.md describes the bytes.
+ */
+import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { addon, crc32c } from '../../base/addon/addon.ts';
+import { Semaphore } from '../../base/concurrency.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ByteReader, u32At } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
+import type { Codec } from '../../wire/codec.ts';
+import { codeOf, making, unlessAbsent } from '../file-errors.ts';
+import { NewFile, syncFolder } from './new-file.ts';
+
+export const BLOBS_FOLDER = 'blobs';
+const RESERVE = 'RESERVE';
+const UNFINISHED = '.unfinished';
+const METADATA = /^CATALOG$|\.(index|label)$/;
+const MAGIC = Buffer.from('SCRIBLOB');
+const VERSION = 1;
+/** Magic, version, cluster and checksum. */
+export const FRAMING_BYTES = 32;
+
+export class BlobFolder {
+  readonly directory: string;
+  readonly clusterId: string;
+  reservedBytes = 0;
+  /** So that mending a file of metadata does not undo a change. */
+  readonly #changing = new Semaphore(1);
+  readonly #reserving = new Semaphore(1);
+  #isMade = false;
+  #newFiles = 0;
+
+  constructor(directory: string, clusterId: string) {
+    this.directory = directory;
+    this.clusterId = clusterId;
+  }
+
+  pathOf(name = ''): string {
+    return join(this.directory, BLOBS_FOLDER, name);
+  }
+
+  async names(): Promise<string[]> {
+    return (await unlessAbsent(readdir(this.pathOf()))) ?? [];
+  }
+
+  /** Null if there is no such file: a scribe that runs may delete it while another process looks. */
+  async sizeOf(name: string): Promise<number | null> {
+    return (await unlessAbsent(stat(this.pathOf(name))))?.size ?? null;
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#changing.run(1, () => rm(this.pathOf(name), { force: true }));
+  }
+
+  /** Removes what a crash has left unfinished, and makes durable what it has left in place. Call it before the first write. */
+  async recover(): Promise<void> {
+    const names = await this.names();
+    for (const name of names) if (name.endsWith(UNFINISHED)) await this.remove(name);
+    if (names.length > 0) await this.#make().then(() => syncFolder(this.pathOf()));
+    this.reservedBytes = (await this.sizeOf(RESERVE)) ?? 0;
+  }
+
+  /** Mends the files of metadata that have one damaged copy of their content. */
+  async scrub(signal?: AbortSignal): Promise<void> {
+    const mend = async (name: string): Promise<void> => {
+      const sound = await this.#soundCopiesIn(name);
+      if (sound.length === 1) await this.#writeTwice(name, sound[0]!);
+    };
+    for (const name of await this.names())
+      if (METADATA.test(name)) await this.#changing.run(1, () => mend(name), signal);
+  }
+
+  async newFile(usesReserve = false): Promise<NewFile> {
+    await this.#make();
+    const path = this.pathOf(`${this.#newFiles++}${UNFINISHED}`);
+    const isReserved = usesReserve && (await this.#takeReserve((from) => rename(from, path)));
+    return new NewFile(path, isReserved);
+  }
+
+  /** Gives the reserve this size. Resolves with false if the disk has no room for that. */
+  reserve(bytes: number): Promise<boolean> {
+    const resize = async (): Promise<void> => {
+      await this.#make();
+      const file = await open(this.pathOf(RESERVE), 'a+', 0o600);
+      try {
+        await addon().allocate(file.fd, bytes);
+        this.reservedBytes = bytes;
+      } finally {
+        // An allocation that fails may have taken all the space that was left.
+        await file.truncate(this.reservedBytes).finally(() => file.close());
+      }
+    };
+    return this.#reserving.run(1, resize).then(
+      () => true,
+      (error: unknown) => !['NO_SPACE', 'ENOSPC'].includes(codeOf(error)),
+    );
+  }
+
+  /** Resolves when the work so far has ended. */
+  settled(): Promise<void> {
+    return this.#reserving.run(1, async () => {}).then(() => this.#changing.run(1, async () => {}));
+  }
+
+  /** For a write that is going to free space: if the disk is full, it is tried again without the reserve. */
+  async evenIfFull(write: () => Promise<void>): Promise<void> {
+    await write().catch(async (error: unknown) => {
+      if (codeOf(error) !== 'NO_SPACE' || !(await this.#takeReserve((path) => rm(path).then(write)))) throw error;
+    });
+  }
+
+  framed(content: Uint8Array = new Uint8Array(0)): Uint8Array {
+    const writer = new ByteWriter(FRAMING_BYTES + content.length);
+    writer.raw(MAGIC);
+    writer.u32(VERSION);
+    writer.hex128(this.clusterId);
+    writer.raw(content);
+    writer.u32(writer.checksum(0));
+    return writer.written();
+  }
+
+  /** Replaces a file of metadata atomically. It has its content twice, since much more would be lost with it. */
+  writeMetadata<Value>(name: string, codec: Codec<Value>, value: Value): Promise<void> {
+    const bytes = this.framed(codec.encode(value));
+    return this.evenIfFull(() => this.#changing.run(1, () => this.#writeTwice(name, bytes)));
+  }
+
+  /** Null if the file is absent, damaged in both copies, or another cluster's. Rejects with UNSUPPORTED_FORMAT. */
+  async readMetadata<Value>(name: string, codec: Codec<Value>): Promise<Value | null> {
+    const [sound] = await this.#soundCopiesIn(name);
+    if (sound === undefined) return null;
+    const reader = new ByteReader(sound, MAGIC.length, sound.length - 4);
+    try {
+      if (reader.u32() !== VERSION) throw new Error(`it is not of format ${VERSION}`);
+      return reader.hex128() === this.clusterId ? codec.decode(reader.rest()) : null;
+    } catch (cause) {
+      const why = `another version has written ${this.pathOf(name)}; start that version on this directory`;
+      throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause });
+    }
+  }
+
+  async #soundCopiesIn(name: string): Promise<Uint8Array[]> {
+    const bytes = await readFile(this.pathOf(name)).catch((error: unknown) =>
+      ['ENOENT', 'EIO'].includes(codeOf(error)) ? Buffer.alloc(0) : Promise.reject(error),
+    );
+    const half = bytes.length >> 1;
+    return [bytes.subarray(0, half), bytes.subarray(half, 2 * half)].filter(
+      (copy) => half >= FRAMING_BYTES && crc32c(copy, 0, half - 4) === u32At(copy, half - 4),
+    );
+  }
+
+  async #writeTwice(name: string, bytes: Uint8Array): Promise<void> {
+    await using file = await this.newFile();
+    await file.write(Buffer.concat([bytes, bytes]));
+    await file.finish(this.pathOf(name));
+  }
+
+  #takeReserve(use: (path: string) => Promise<void>): Promise<boolean> {
+    return this.#reserving.run(1, async () => {
+      this.reservedBytes = 0;
+      return (await unlessAbsent(use(this.pathOf(RESERVE)))) !== null;
+    });
+  }
+
+  async #make(): Promise<void> {
+    const made = await making(this.pathOf(), mkdir(this.pathOf(), { recursive: true, mode: 0o700 }));
+    if (made !== undefined) this.#isMade = false;
+    if (!this.#isMade) await making(this.pathOf(), syncFolder(this.directory));
+    this.#isMade = true;
+  }
+}

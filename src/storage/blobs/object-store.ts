@@ -1,0 +1,164 @@
+/**
+ * The objects on one disk: blobs with a label, which is a file of metadata. An object counts once its label is durable, and a
+ * snapshot is offered only once its proof is. Snapshots that are never proven are dropped here; when to drop a proven one is for
+ * the owner to decide.
+ */
+import { Semaphore } from '../../base/concurrency.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { blocksIn, type Pieces } from '../../wire/blob.ts';
+import {
+  idOf,
+  type Label,
+  manifestOf,
+  OBJECT_LABEL,
+  type ObjectId,
+  type ObjectKind,
+  type Proof,
+} from '../../wire/objects.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import type { BlobFiles } from './blob-files.ts';
+
+/** Each may take as much space as the state. Two workers can each wait for a proof; a third drops the oldest. */
+const MAX_UNPROVEN = 2;
+
+export interface StoredObject extends Label {
+  readonly id: ObjectId;
+  /** Null for a bundle. */
+  readonly snapshot: Snapshot | null;
+}
+
+export interface ProvenSnapshot extends Proof {
+  readonly id: ObjectId;
+  readonly snapshot: Snapshot;
+  readonly isWhole: boolean;
+}
+
+export class ObjectStore {
+  readonly files: BlobFiles;
+  /** The objects whose label is damaged. */
+  readonly unknown = new Set<ObjectId>();
+  /** In the order in which they were completed, or found. */
+  readonly #objects = new Map<ObjectId, StoredObject>();
+  /** Files get and lose their names in turn, since the same object may be stored twice at once, or again while it is dropped. */
+  readonly #turn = new Semaphore(1);
+
+  private constructor(files: BlobFiles) {
+    this.files = files;
+  }
+
+  /** Changes nothing on the disk. Rejects with UNSUPPORTED_FORMAT or an error of the file system. */
+  static async open(files: BlobFiles): Promise<ObjectStore> {
+    const store = new ObjectStore(files);
+    for (const id of (await files.folder.names()).flatMap((name) => /^([\da-f]{64})\.label$/.exec(name)?.[1] ?? [])) {
+      const label = await files.folder.readMetadata(`${id}.label`, OBJECT_LABEL);
+      if (label === null || idOf(label.descriptor) !== id) store.unknown.add(id);
+      else store.#objects.set(id, { ...label, id, snapshot: manifestOf(label.descriptor) });
+    }
+    return store;
+  }
+
+  /** Drops what a crash has left of uploads. Call it before the first write. */
+  async recover(): Promise<void> {
+    await this.files.folder.recover();
+    for (const id of this.files.ids)
+      if (typeof id === 'string' && !this.#objects.has(id) && !this.unknown.has(id)) this.drop(id);
+    await this.settled();
+  }
+
+  get all(): readonly StoredObject[] {
+    return [...this.#objects.values()];
+  }
+
+  find(id: ObjectId): StoredObject | undefined {
+    return this.#objects.get(id);
+  }
+
+  /** Whether this disk can read every block, as far as is known. */
+  isWhole({ id, descriptor }: StoredObject): boolean {
+    const copy = this.files.find(id);
+    return copy?.isWhole === true && copy.blocks === blocksIn(descriptor.bytes);
+  }
+
+  /** All proven snapshots, also damaged ones, oldest first. */
+  get proven(): readonly ProvenSnapshot[] {
+    return this.all
+      .flatMap((object) => {
+        const { id, snapshot, proof } = object;
+        return snapshot === null || proof === null ? [] : [{ id, snapshot, ...proof, isWhole: this.isWhole(object) }];
+      })
+      .sort((one, other) => one.snapshot.id.index - other.snapshot.id.index || one.provenMillis - other.provenMillis);
+  }
+
+  get unproven(): readonly StoredObject[] {
+    return this.all.filter(({ snapshot, proof }) => snapshot !== null && proof === null);
+  }
+
+  /** The newest snapshot that is proven and whole. */
+  get newest(): Snapshot | null {
+    return this.proven.findLast(({ isWhole }) => isWhole)?.snapshot ?? null;
+  }
+
+  /** The manifest of the snapshot after which the log starts, even if its blocks are damaged. */
+  atStart(logStart: number): Snapshot | null {
+    return this.proven.findLast(({ snapshot }) => snapshot.id.index === logStart)?.snapshot ?? null;
+  }
+
+  /**
+   * Resolves when the object is durable. It replaces an older copy, and takes over its proof. `labelOf` is called after the last
+   * piece. Rejects with BAD_SNAPSHOT if that describes other blocks, and with the errors of `pieces` and of the file system.
+   */
+  store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
+    return this.files.write(pieces, kind === 'snapshot', async (finish, blocks) => {
+      const { descriptor, proof } = labelOf();
+      if (blocks !== blocksIn(descriptor.bytes))
+        throw new ScriptoriumError('BAD_SNAPSHOT', 'the descriptor does not describe the uploaded blocks');
+      const object = { id: idOf(descriptor), descriptor, proof, snapshot: manifestOf(descriptor) };
+      await this.#turn
+        .run(1, () => finish(object.id).then(() => this.#label(object)))
+        .catch((error: unknown) => {
+          if (!this.#objects.has(object.id)) this.drop(object.id);
+          throw error;
+        });
+    });
+  }
+
+  /** Resolves when the proof, or a later one, is durable. Rejects with RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system. */
+  prove(id: ObjectId, proof: Proof): Promise<void> {
+    return this.#turn.run(1, async () => {
+      const object = this.#objects.get(id);
+      if (object === undefined) throw new ScriptoriumError('RANGE_GONE', `this scribe has no object ${id}`);
+      if (object.snapshot === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this object is no snapshot');
+      await this.#label({ ...object, proof });
+    });
+  }
+
+  /** Its files go soon. If they cannot, they are found again at the next start. */
+  drop(id: ObjectId): void {
+    this.#objects.delete(id);
+    this.unknown.delete(id);
+    const remove = async (): Promise<void> => {
+      if (!this.#objects.has(id)) await this.files.folder.remove(`${id}.label`).then(() => this.files.remove(id));
+    };
+    this.#turn.run(1, remove).catch(() => {});
+  }
+
+  /** Makes room: drops the snapshots that wait for their proof, unless they cover entries after `index`. */
+  discardThrough(index = Number.POSITIVE_INFINITY): void {
+    for (const { id, snapshot } of this.unproven) if (snapshot!.id.index <= index) this.drop(id);
+  }
+
+  /** Resolves when the files of what was dropped are gone. */
+  settled(): Promise<void> {
+    return this.#turn.run(1, async () => {});
+  }
+
+  async #label(object: StoredObject): Promise<void> {
+    const known = this.#objects.get(object.id);
+    if (known !== undefined && (object.proof?.provenMillis ?? -1) <= (known.proof?.provenMillis ?? -1)) return;
+    await this.files.folder.writeMetadata(`${object.id}.label`, OBJECT_LABEL, object);
+    this.#objects.set(object.id, object);
+    this.unknown.delete(object.id);
+    this.discardThrough((this.newest?.id.index ?? 0) - 1);
+    for (const { id } of this.unproven.slice(0, -MAX_UNPROVEN)) this.drop(id);
+  }
+}

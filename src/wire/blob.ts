@@ -1,0 +1,125 @@
+/**
+ * A blob is a string of blocks that scribes store beside the log: a pack (pack.ts) or an object (objects.ts). A block never
+ * changes, and the last one is filled up with zeros. Blobs travel in pieces: some blocks, and then the u32 CRC32C of each. The
+ * writer's checksums are stored, and checked by the reader, so they cover the whole way.
+ */
+import { sumBlocks } from '../base/addon/addon.ts';
+import { ScriptoriumError } from '../base/errors.ts';
+import { u32At } from './byte-reader.ts';
+import { ByteWriter, putU32 } from './byte-writer.ts';
+import { custom, u64 } from './codec.ts';
+import { HASH } from './fields.ts';
+
+/** Scribes store, check and send packs in blocks of this size: 4 KiB. */
+export const BLOB_BLOCK_BYTES = 4096;
+export const SUM_BYTES = 4;
+/** 3 MiB. */
+export const MAX_PIECE_BLOCKS = 768;
+/** What is written or copied at a time. The log's own messages and writes wait behind each piece. */
+export const STEP_BYTES = 128 * BLOB_BLOCK_BYTES;
+
+/** The number of a pack, or the hash of an object. */
+export type BlobId = number | string;
+export const BLOB_ID = custom<BlobId>(
+  (reader) => (reader.flag() ? HASH : u64).read(reader),
+  (writer, id) => {
+    writer.u8(Number(typeof id === 'string'));
+    if (typeof id === 'string') HASH.write(writer, id);
+    else writer.u64(id);
+  },
+);
+export const describeBlob = (id: BlobId): string => `${typeof id === 'string' ? 'object' : 'pack'} ${id}`;
+
+/** Consecutive blocks of a blob. */
+export interface BlockRange {
+  readonly id: BlobId;
+  readonly block: number;
+  readonly blocks: number;
+}
+
+export interface Piece {
+  readonly data: Uint8Array;
+  readonly sums: Uint8Array;
+}
+export type Pieces = AsyncIterable<Piece> | Iterable<Piece>;
+
+export const blocksIn = (bytes: number): number => Math.ceil(bytes / BLOB_BLOCK_BYTES);
+export const pieceBytesOf = (blocks: number): number => blocks * (BLOB_BLOCK_BYTES + SUM_BYTES);
+export const blocksOfAll = (ranges: readonly BlockRange[]): number => ranges.reduce((sum, it) => sum + it.blocks, 0);
+export const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
+export const encodePiece = ({ data, sums }: Piece): Uint8Array => Buffer.concat([data, sums]);
+
+/** Views of an encoded piece, unchecked. Throws CORRUPT unless it has the length for `blocks`. */
+export function pieceIn(bytes: Uint8Array, blocks = Math.ceil(bytes.length / pieceBytesOf(1))): Piece {
+  if (bytes.length !== pieceBytesOf(blocks)) throw new ScriptoriumError('CORRUPT', 'a piece has the wrong length');
+  return { data: bytes.subarray(0, blocks * BLOB_BLOCK_BYTES), sums: bytes.subarray(blocks * BLOB_BLOCK_BYTES) };
+}
+
+export const partOf = ({ data, sums }: Piece, block: number, blocks: number): Piece => ({
+  data: data.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES),
+  sums: sums.subarray(block * SUM_BYTES, (block + blocks) * SUM_BYTES),
+});
+
+/** `data` consists of whole blocks, and is not copied. */
+export function summed(
+  data: Uint8Array,
+  sums: Uint8Array = Buffer.allocUnsafe(SUM_BYTES * blocksIn(data.length)),
+): Piece {
+  sumBlocks(data, sums);
+  return { data, sums };
+}
+
+/** Throws CORRUPT unless each block matches its checksum. */
+export function checked(piece: Piece, what: string): Piece {
+  if (Buffer.compare(summed(piece.data).sums, piece.sums) === 0) return piece;
+  throw new ScriptoriumError('CORRUPT', `a block of ${what} does not match its checksum`);
+}
+
+/** Copies `parts`, one after the other, into encoded pieces of `stepBytes`. */
+export function* encodePieces(
+  parts: readonly Uint8Array[],
+  stepBytes = STEP_BYTES,
+  allocate: (bytes: number) => Uint8Array = Buffer.allocUnsafe,
+): Generator<Uint8Array, void> {
+  const fill = copierOf(parts);
+  for (let left = sizeOf(parts); left > 0; left -= stepBytes) {
+    const length = Math.min(left, stepBytes);
+    const bytes = allocate(pieceBytesOf(blocksIn(length)));
+    const { data, sums } = pieceIn(bytes);
+    fill(data.fill(0, length).subarray(0, length));
+    sumBlocks(data, sums);
+    yield bytes;
+  }
+}
+
+export function* piecesOf(bytes: Uint8Array): Generator<Piece, void> {
+  for (const encoded of encodePieces([bytes])) yield pieceIn(encoded);
+}
+
+/**
+ * On a disk, checksums are tied to their place, so that a block which stands in another's does not pass. A second call unties
+ * them. `sums` begin with that of `block`. The log names no cluster, since a restore copies it to another.
+ */
+export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterId?: string): void {
+  const name = new ByteWriter(64);
+  BLOB_ID.write(name, id);
+  if (clusterId !== undefined) name.hex128(clusterId);
+  const salt = name.checksum(0);
+  for (let at = 0; at < sums.length; at += SUM_BYTES)
+    putU32(sums, at, u32At(sums, at) ^ salt ^ (block + at / SUM_BYTES));
+}
+
+/** Returns a function that fills a buffer with the next bytes of `parts`. */
+export function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
+  let [part, used] = [0, 0];
+  return (into) => {
+    for (let filled = 0; filled < into.length; ) {
+      const taken = parts[part]!.subarray(used, used + into.length - filled);
+      into.set(taken, filled);
+      filled += taken.length;
+      used += taken.length;
+      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
+    }
+    return into;
+  };
+}

@@ -1,0 +1,72 @@
+/** Learners get bulk batches without their content, and no scribe may be sent one so. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { at, Bench, batch, sent } from './bench.ts';
+
+const STUB = { ...batch(2, 1, 'body'), place: { pack: 2, offset: 0, length: 4096 } };
+const WHOLE = { ...STUB, bytes: new Uint8Array(99), stub: STUB };
+
+function grant(bench: Bench, tailOfB = at(2, 1)): void {
+  for (const [from, tail] of [
+    ['scribe:a', at(2, 1)],
+    ['scribe:b', tailOfB],
+  ] as const)
+    bench.receive(from, { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted', tail });
+}
+
+function learner(commit: number): Bench {
+  const bench = new Bench();
+  bench.append(1, at(0, 0), [batch(1, 1), STUB], commit);
+  return bench;
+}
+
+test('P38: a learner is sent the stub, and takes over only once that is committed', () => {
+  const bench = Bench.leading();
+  bench.receive('worker:v1', { kind: 'follow', tail: at(1, 1) });
+  bench.acknowledge('worker:v1', at(1, 1));
+  const { sends } = bench.core.step({ kind: 'propose', batch: WHOLE }, 0);
+  const batchesTo = (key: string) =>
+    sends.flatMap(({ to, message }) => (to === key && 'batches' in message ? message.batches : []));
+  assert.deepEqual(['scribe:a', 'worker:v1'].map(batchesTo), [[WHOLE], [STUB]]);
+  bench.acknowledge('worker:v1', at(2, 1));
+  assert.deepEqual(sent(bench.core.step({ kind: 'transfer', request: 1, to: 'v1' }, 0), 'takeOver'), []);
+  bench.acknowledge('scribe:a', at(2, 1));
+  assert.equal(sent(bench.acknowledge('scribe:b', at(2, 1)), 'takeOver').length, 1);
+});
+
+test('a candidate reads the content of a stub that is not committed, and replicates that', () => {
+  const bench = learner(1);
+  const round = bench.campaign();
+  bench.probeReply('scribe:a', round, at(2, 1));
+  bench.readReply('scribe:a', bench.probeReply('scribe:b', round, at(1, 1))!, { batches: [WHOLE] });
+  grant(bench, at(1, 1));
+  bench.acknowledge('scribe:b', at(0, 0), at(1, 1));
+  assert.equal(sent(bench.acknowledge('scribe:b', at(1, 1)), 'append')[0]?.batches[0], WHOLE);
+});
+
+test('R16: a scribe that lacks what the leader has as a stub reads it from another', () => {
+  const bench = learner(2);
+  const round = bench.campaign();
+  bench.probeReply('scribe:a', round, at(2, 1));
+  bench.probeReply('scribe:b', round, at(1, 1));
+  grant(bench, at(1, 1));
+  bench.acknowledge('scribe:a', at(3, 2));
+  const effects = bench.acknowledge('scribe:b', at(0, 0), at(1, 1));
+  assert.deepEqual([sent(effects, 'fetch').map(({ upTo }) => upTo), sent(effects, 'append')], [[at(2, 1)], []]);
+});
+
+test('R16: one that is sent a stub again while it takes over does not lead', () => {
+  const bench = learner(1);
+  const asked = bench.receive('worker:v1', { kind: 'takeOver', term: 1, incarnation: 'v1', tail: at(2, 1) });
+  const { round } = sent(asked, 'probe')[0]!;
+  bench.append(1, at(2, 1), [], 1);
+  bench.probeReply('scribe:a', round, at(2, 1));
+  const read = bench.probeReply('scribe:b', round, at(1, 1))!;
+  bench.append(1, at(1, 1), [], 1);
+  bench.append(1, at(1, 1), [STUB], 1);
+  assert.ok(
+    bench.readReply('scribe:a', read, { batches: [WHOLE] }).sends.some(({ message }) => /vote/i.test(message.kind)),
+  );
+  grant(bench, at(1, 1));
+  assert.notEqual(bench.core.role, 'leader');
+});

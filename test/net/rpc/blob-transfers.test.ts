@@ -1,0 +1,125 @@
+/** Writing and reading an object while some of the scribes are stalled, full, lying or refusing. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
+import type { ScribeMember } from '../../../src/core/types.ts';
+import { writeBlob } from '../../../src/net/rpc/blobs.ts';
+import { blocksOf, checkAbsence, describeObject, listObjects, storageOf } from '../../../src/net/rpc/objects.ts';
+import { encodePiece, encodePieces, partOf, pieceIn } from '../../../src/wire/blob.ts';
+import type { BlobAnswer, BlobCall } from '../../../src/wire/blob-protocol.ts';
+import { type Descriptor, idOf } from '../../../src/wire/objects.ts';
+import { blocksNamed, collect, sumsOf } from '../../storage/objects.ts';
+
+const BLOCKS = blocksNamed('the bundle', 60);
+const PIECES = BLOCKS.flatMap((block) => [...encodePieces([block])]);
+const pieceAt = ({ block, blocks }: { block: number; blocks: number }): Uint8Array =>
+  encodePiece(partOf(pieceIn(PIECES[block >> 6]!), block % 64, blocks));
+const DESCRIPTOR: Descriptor = { kind: 'bundle', ...sumsOf(BLOCKS).totals, meta: Uint8Array.of(1) };
+const ID = idOf(DESCRIPTOR);
+
+/** Answers in place of a healthy scribe, unless it returns undefined. */
+type Fault = (call: BlobCall) => Promise<BlobAnswer> | undefined;
+
+function scribe(fault?: Fault) {
+  const made = {
+    address: 'scribe',
+    calls: [] as BlobCall[],
+    call: async (call: BlobCall): Promise<BlobAnswer> => {
+      made.calls.push(call);
+      await new Promise(setImmediate);
+      return (await fault?.(call)) ?? healthy(call);
+    },
+  };
+  return made;
+}
+
+function healthy(call: BlobCall): BlobAnswer {
+  if (call.kind === 'describeObject') return { kind: 'objectDescription', descriptor: DESCRIPTOR };
+  if (call.kind === 'readBlob') return { kind: 'blobPiece', piece: pieceAt(call) };
+  return call.kind === 'listObjects' ? { kind: 'objectList', objects: [] } : { kind: 'noted' };
+}
+
+const refusing =
+  (code: ErrorCode): Fault =>
+  () =>
+    Promise.reject(new ScriptoriumError(code, `refused with ${code}`));
+const stalled: Fault = (call) => ('block' in call ? new Promise(() => {}) : undefined);
+const lying =
+  (isWrong: (block: number) => boolean): Fault =>
+  (call) =>
+    call.kind === 'readBlob' && isWrong(call.block >> 6)
+      ? Promise.resolve({ kind: 'blobPiece', piece: pieceAt(call).fill(0, 0, 1) })
+      : undefined;
+
+async function write(scribes: readonly ReturnType<typeof scribe>[]): Promise<void> {
+  await writeBlob(scribes, 2, { kind: 'bundle' }, PIECES, () => DESCRIPTOR);
+}
+
+const read = async (scribes: readonly ReturnType<typeof scribe>[]): Promise<Buffer[]> =>
+  await collect(blocksOf(scribes, ID, await describeObject(scribes, ID)));
+
+describe('writing an object', () => {
+  for (const [name, fault] of Object.entries({ stalled, full: refusing('NO_SPACE') }))
+    test(`leaves a ${name} scribe behind`, async () => {
+      const [sick, ...others] = [scribe(fault), scribe(), scribe()];
+      await write([sick, ...others]);
+      assert.ok(sick.calls.length <= 3);
+      for (const { calls } of others)
+        assert.deepEqual(
+          calls.map((call) => ('block' in call ? call.block >> 6 : call.kind)),
+          ['beginBlob', ...BLOCKS.keys(), 'completeBlob'],
+        );
+    });
+
+  test('fails without a quorum, also at the very end, and says why', async () => {
+    const late: Fault = (call) => (call.kind === 'completeBlob' ? refusing('NO_SPACE')(call) : undefined);
+    for (const fault of [refusing('NO_SPACE'), late])
+      await assert.rejects(write([scribe(), scribe(refusing('UNREACHABLE')), scribe(fault)]), {
+        code: 'NO_SPACE',
+        message: /2 of 3 scribes.*UNREACHABLE.*NO_SPACE/,
+      });
+  });
+
+  test('needs a commit quorum of both sets while the members change', () => {
+    const set = (names: string) => ({
+      scribes: [...names].map((name): ScribeMember => ({ scribeId: name, storageUuid: name, address: name })),
+    });
+    assert.deepEqual(storageOf({ ...set('abc'), target: set('abd') }), { scribes: [...'abc'], quorum: 2 });
+    assert.deepEqual(storageOf({ ...set('abd'), outgoing: set('abc') }), { scribes: [...'abdc'], quorum: 3 });
+  });
+});
+
+describe('reading an object', () => {
+  test('shares the blocks among the scribes', async () => {
+    const scribes = [scribe(), scribe(), scribe()];
+    assert.deepEqual(await read(scribes), BLOCKS);
+    const asked = scribes.map(({ calls }) => calls.filter(({ kind }) => kind === 'readBlob').length);
+    assert.ok(asked.filter((count) => count > 0).length > 1, String(asked));
+  });
+
+  test('does not wait for a stalled scribe', async () => {
+    assert.deepEqual(await read([scribe(stalled), scribe()]), BLOCKS);
+  });
+
+  test('takes each block from a scribe that has it right, though none has all', async () => {
+    assert.deepEqual(await read([0, 1, 2].map((good) => scribe(lying((block) => block % 3 !== good)))), BLOCKS);
+  });
+
+  test('yields no wrong block or descriptor', async () => {
+    const other = { kind: 'objectDescription', descriptor: { ...DESCRIPTOR, meta: Uint8Array.of(2) } } as const;
+    const misdescribing: Fault = ({ kind }) => (kind === 'describeObject' ? Promise.resolve(other) : undefined);
+    for (const fault of [lying((block) => block === 7), misdescribing])
+      await assert.rejects(read([scribe(fault), scribe(refusing('RANGE_GONE'))]), { code: 'CORRUPT' });
+  });
+
+  test('says that there is none only if every scribe says so', async () => {
+    for (const code of ['RANGE_GONE', 'FORBIDDEN', 'UNREACHABLE'] as const)
+      await assert.rejects(read([scribe(refusing('RANGE_GONE')), scribe(refusing(code))]), { code });
+  });
+});
+
+test('an empty list of a minority does not mean that there is nothing', async () => {
+  checkAbsence(await listObjects([scribe(), scribe(), scribe(refusing('UNREACHABLE'))]));
+  const listings = await listObjects([scribe(), scribe(refusing('FORBIDDEN')), scribe(refusing('UNREACHABLE'))]);
+  assert.throws(() => checkAbsence(listings), { code: 'FORBIDDEN' });
+});

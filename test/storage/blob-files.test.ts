@@ -1,0 +1,203 @@
+/** The files of blobs: their bytes, what damage does to them, and packs that lie in kept segments. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { type FileHandle, open as openFile } from 'node:fs/promises';
+import { constants as system } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { addon } from '../../src/base/addon/addon.ts';
+import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
+import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
+import { BLOB_BLOCK_BYTES, blocksIn, encodePieces, pieceIn, piecesOf, toggleSalt } from '../../src/wire/blob.ts';
+import { descriptorOf } from '../../src/wire/objects.ts';
+import { NO_CATALOG, PACK_CATALOG } from '../../src/wire/pack.ts';
+import { ROOT } from '../harness/root.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { bitFlips, prefixes } from '../wire/frames.ts';
+import { snapshotOf } from './objects.ts';
+
+const [CLUSTER, ID] = ['c1'.repeat(16), 41];
+const CATALOG = { index: 90, through: 77, live: [41, 80], open: [60] };
+const RECORDS = Buffer.from('records');
+
+const golden = (name: string): Buffer =>
+  Buffer.from(readFileSync(join(ROOT, 'test', 'golden', 'disk', name), 'ascii').replaceAll(/\s/g, ''), 'hex');
+const read = async (files: BlobFiles, id: number, block: number, blocks: number) =>
+  pieceIn(await files.read([{ id, block, blocks }])).data;
+
+async function stored() {
+  const scratch = temporaryDirectory();
+  const open = (clusterId = CLUSTER) => BlobFiles.open(scratch, clusterId);
+  const files = await open();
+  await files.store(ID, piecesOf(RECORDS));
+  return { files, open, path: files.folder.pathOf(blobFileName(ID)) };
+}
+
+const BODIES = randomBytes(9 * BLOB_BLOCK_BYTES);
+const bodiesFrom = (block: number, blocks: number) =>
+  BODIES.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES);
+
+/** Has three blocks of pack 60 lie in a segment of their own, as the journal would. */
+async function addRun(files: BlobFiles, segment: number, block: number, position = 1000): Promise<void> {
+  const [piece] = encodePieces([bodiesFrom(block, 3)]);
+  toggleSalt(pieceIn(piece!).sums, 60, block);
+  writeFileSync(files.kept.pathsOf(segment)[0], Buffer.concat([Buffer.alloc(position), piece!]));
+  await files.kept.hold(segment);
+  files.addRun({ pack: 60, block, blocks: 3, index: 60 + block, segment, position });
+}
+
+test('a blob and each kind of metadata are written and read as committed', async () => {
+  const { files, open } = await stored();
+  await files.retain(CATALOG);
+  await addRun(files, 5, 0);
+  await files.kept.save();
+  const objects = await ObjectStore.open(files);
+  const proof = { provenMillis: 1, retention: { bytes: 2, millis: 3 } };
+  await objects.store('snapshot', piecesOf(RECORDS), () => ({
+    descriptor: descriptorOf(snapshotOf(50, [RECORDS])),
+    proof,
+  }));
+  const names = {
+    blob: blobFileName(ID),
+    catalog: 'CATALOG',
+    index: '0000000000000005.index',
+    label: `${objects.all[0]!.id}.label`,
+  };
+  for (const [kind, name] of Object.entries(names))
+    assert.deepEqual(readFileSync(files.folder.pathOf(name)), golden(`${kind}-v1.hex`));
+  const again = await open();
+  assert.deepEqual(again.catalog, CATALOG);
+  assert.deepEqual(await read(again, ID, 0, 1), Buffer.concat([RECORDS], BLOB_BLOCK_BYTES));
+});
+
+test("a blob that is cut, changed in one bit, misnamed or another cluster's is damaged", async () => {
+  const { open, path, files } = await stored();
+  await assert.rejects(read(await open('ab'.repeat(16)), ID, 0, 1), { code: 'CORRUPT' });
+  const good = readFileSync(path);
+  const offsets = [...good.keys()].filter((at) => at % 500 === 0 || at >= BLOB_BLOCK_BYTES - 1);
+  for (const bytes of offsets.flatMap((at) => [good.subarray(0, at), good.with(at, good[at]! ^ (1 << (at % 8)))])) {
+    writeFileSync(path, bytes);
+    const again = await open();
+    await again.verify(ID).catch(({ code }) => assert.equal(code, 'CORRUPT'));
+    assert.equal(again.find(ID)?.isDamaged, true);
+  }
+  writeFileSync(files.folder.pathOf(blobFileName(42)), good);
+  await assert.rejects(read(await open(), 42, 0, 1), { code: 'CORRUPT' });
+});
+
+test('a catalog outlasts any one wrong bit; one that is cut or foreign counts as none, so it deletes nothing', async () => {
+  const { files, open } = await stored();
+  const good = golden('catalog-v1.hex');
+  const catalogIn = (bytes: Uint8Array) => {
+    writeFileSync(files.folder.pathOf('CATALOG'), bytes);
+    return files.folder.readMetadata('CATALOG', PACK_CATALOG);
+  };
+  for (const bytes of prefixes(good)) assert.equal(await catalogIn(bytes), null);
+  for (const { bytes } of bitFlips(good)) assert.deepEqual(await catalogIn(bytes), CATALOG);
+  assert.equal((await open('ab'.repeat(16))).catalog, NO_CATALOG);
+});
+
+test('a pack is read across segments, wherever the journal has put them, and a gap is no damage', async () => {
+  const { files, open } = await stored();
+  await addRun(files, 5, 0);
+  await addRun(files, 7, 6);
+  await assert.rejects(read(files, 60, 2, 2), { code: 'CORRUPT' });
+  assert.deepEqual([files.find(60)?.isWhole, files.find(60)?.isDamaged], [false, false]);
+  await addRun(files, 6, 3);
+  assert.equal((await open()).find(60), undefined);
+  await files.kept.save();
+  renameSync(...files.kept.pathsOf(5));
+  const again = await open();
+  assert.deepEqual(await read(again, 60, 1, 7), bodiesFrom(1, 7));
+  await again.close();
+  renameSync(files.kept.pathsOf(6)[0], files.kept.pathsOf(5)[1]);
+  await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' }, 'sound blocks in the place of others');
+});
+
+test('a segment goes when its packs have files of their own, and such a pack still grows', async () => {
+  const { files, open } = await stored();
+  await addRun(files, 5, 0);
+  await addRun(files, 6, 3, 100_000);
+  await files.kept.save();
+  const victimsAfter = async (segment: number) => {
+    renameSync(...files.kept.pathsOf(segment));
+    await files.kept.sweep();
+    return files.kept.victims();
+  };
+  assert.deepEqual([await victimsAfter(5), await victimsAfter(6)], [[], [[60]]]);
+  await files.store(60, files.pieces(60));
+  await addRun(files, 7, 6);
+  await files.kept.save();
+  await files.kept.sweep();
+  assert.deepEqual(
+    [5, 6, 7].map((segment) => existsSync(files.kept.pathsOf(segment)[1])),
+    [false, false, true],
+  );
+  await files.store(60, piecesOf(bodiesFrom(0, 3))); // a slower, shorter copy
+  assert.deepEqual(await read(await open(), 60, 0, 9), BODIES);
+});
+
+test('a segment whose index is lost stays until nothing is known to be missing', async () => {
+  const { files, open } = await stored();
+  await addRun(files, 5, 0);
+  writeFileSync(files.folder.pathOf('0000000000000005.index'), 'rot');
+  const { kept } = await open();
+  await kept.sweep();
+  assert.ok(existsSync(kept.pathsOf(5)[1]));
+  kept.forgetUnknown();
+  await kept.sweep();
+  assert.ok(!existsSync(kept.pathsOf(5)[1]));
+});
+
+for (const sectorBytes of [16 * 1024, 2 ** 30])
+  test(`a pack is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
+    const { files, path } = await stored();
+    const handle = await openFile(path);
+    const prototype = Object.getPrototypeOf(handle);
+    await handle.close();
+    const isRefused = (descriptor: number, position: number, length: number): boolean => {
+      const [, flags] = /flags:\s*(\d+)/.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, 'latin1'))!;
+      return (Number.parseInt(flags!, 8) & constants.O_DIRECT) !== 0 && (position | length) % sectorBytes !== 0;
+    };
+    const [{ write }, { readAt }] = [prototype, addon()];
+    context.mock.method(
+      prototype,
+      'write',
+      async function (this: FileHandle, ...given: [Uint8Array, number, number, number]) {
+        if (isRefused(this.fd, given[3], given[2])) throw Object.assign(new Error('misaligned'), { code: 'EINVAL' });
+        return await write.apply(this, given);
+      },
+    );
+    context.mock.method(addon(), 'readAt', async (...reads: (number & Uint8Array)[]) =>
+      (await readAt(...reads)).map((bytes, at) =>
+        isRefused(reads[3 * at]!, reads[3 * at + 1]!, bytes) ? -system.errno.EINVAL : bytes,
+      ),
+    );
+    const bytes = randomBytes(1_200_001);
+    await files.store(ID, piecesOf(bytes));
+    assert.ok(bytes.equals((await read(files, ID, 0, blocksIn(bytes.length))).subarray(0, bytes.length)));
+    await files.verify(ID);
+  });
+
+test('a body that the log has elsewhere than its index says is read there, also after a restart', async () => {
+  const { files, open } = await stored();
+  await addRun(files, 5, 0);
+  await files.kept.save();
+  writeFileSync(files.kept.pathsOf(5)[0], '');
+  await addRun(files, 6, 0);
+  await files.kept.save();
+  assert.deepEqual(await read(await open(), 60, 0, 3), bodiesFrom(0, 3));
+});
+
+test('a segment that only stays because its index was damaged is not compacted', async () => {
+  const { files: before, open } = await stored();
+  writeFileSync(before.folder.pathOf('0000000000000005.index'), 'damaged');
+  const files = await open();
+  await addRun(files, 5, 0);
+  renameSync(...files.kept.pathsOf(5));
+  await files.kept.sweep();
+  await files.remove(60);
+  await files.kept.sweep();
+  assert.deepEqual(files.kept.victims(), []);
+});
