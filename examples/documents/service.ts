@@ -1,0 +1,46 @@
+/** Takes the bodies of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
+import { type Client, ScriptoriumError } from 'scriptorium';
+import type { PackRange, ServiceFactory } from 'scriptorium/service';
+import { decode, encode } from './machine.ts';
+
+/** One ticket is for 3 MiB at most. */
+const TICKET_BYTES = 2 ** 21;
+const MAX_DOCUMENT_BYTES = 10 * 2 ** 20;
+const NOTHING = new Uint8Array(0);
+
+export const documentService: ServiceFactory = (worker) => {
+  const store = worker.openPacks();
+  const livePacks = async (index?: number) => decode(await worker.readApplied(NOTHING, index));
+  return {
+    bodies: {
+      packBytes: 2 ** 23,
+      packMillis: 2000,
+      check(_command, parts) {
+        if (parts.reduce((sum, { length }) => sum + length, 0) > MAX_DOCUMENT_BYTES) throw new Error('it is too large');
+      },
+    },
+    livePacks,
+    applied: () => worker.wakeAt(1000 * Math.ceil(worker.loggedMillis() / 1000)), // at most once a second
+    wake: async () => await store.retain(await livePacks()),
+    async read(query, { timeoutMillis }) {
+      const place: PackRange | null = query.length === 0 ? null : decode(await worker.read(query, timeoutMillis));
+      if (place === null) return encode([]);
+      const tickets: string[] = [];
+      for (let done = 0; done < place.length; done += TICKET_BYTES) {
+        const length = Math.min(TICKET_BYTES, place.length - done);
+        const ticket = await store.ticketFor([{ pack: place.pack, offset: place.offset + done, length }]);
+        if (ticket === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes tickets now');
+        tickets.push(Buffer.from(ticket).toString('base64'));
+      }
+      return encode(tickets);
+    },
+    stop: () => store.close(),
+  };
+};
+
+/** Rejects with RANGE_GONE if the document is replaced or deleted meanwhile. */
+export async function readDocument(client: Client, name: string): Promise<Uint8Array | undefined> {
+  const tickets: string[] = decode(await client.read(encode(name)));
+  const parts = await Promise.all(tickets.map((ticket) => client.readRanges(Buffer.from(ticket, 'base64'))));
+  return parts.length === 0 ? undefined : Buffer.concat(parts.flat());
+}

@@ -1,0 +1,241 @@
+/** Bodies and kept segments on real servers and disks. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { decode, encode } from '../../examples/documents/machine.ts';
+import { documentService, readDocument } from '../../examples/documents/service.ts';
+import { Client } from '../../src/index.ts';
+import { NAMED_LOGS, type NamedLog, NamedLogs } from '../../src/logs.ts';
+import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
+import type { PackStore, ServiceFactory } from '../../src/service.ts';
+import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
+import { createCluster, startRig, withCluster } from '../harness/cluster.ts';
+import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { budget } from '../harness/tier.ts';
+
+const MIB = 2 ** 20;
+const LONG = { deadlineMillis: 120_000 };
+const DOCUMENTS = { module: new URL('../../examples/documents/machine.js', import.meta.url) };
+const SMALL_SEGMENTS = ['--segment-mebibytes', '16', '--allow-buffered'];
+/** Each record of 1 MiB has a pack of its own. */
+const ONE_SCRIBE: ClusterOptions = {
+  scribes: 1,
+  workers: 1,
+  machine: 'scriptorium/logs',
+  initFlags: SMALL_SEGMENTS,
+  scribeFlags: ['--allow-buffered'],
+  workerFlags: ['--machine-options', JSON.stringify({ packing: { packBytes: MIB / 4, packMillis: 500 } })],
+};
+
+const connect = ({ workers }: Cluster) => Client.connect({ workers: workers.map(({ address }) => address) });
+const recordOf = ({ name }: NamedLog, index: number): Buffer => Buffer.alloc(MIB, `${name}#${index};`);
+const dropLog = ({ clusterFile }: Cluster): string[] => ['snapshot', 'take', '--compact', '--cluster', clusterFile];
+
+async function fill(logs: readonly NamedLog[], records: number): Promise<void> {
+  for (let at = 1; at <= records; at++) for (const log of logs) await log.append(recordOf(log, at), { at });
+}
+
+/** Resolves with the number of records. */
+async function checkRecords(log: NamedLog, seen: (index: number) => unknown = () => {}): Promise<number> {
+  let count = 0;
+  for await (const { bytes } of log.read()) {
+    assert.ok(recordOf(log, ++count).equals(bytes), `record ${count} of ${log.name}`);
+    await seen(count);
+  }
+  return count;
+}
+
+const sizesIn = (directory: string, pattern: RegExp): number[] =>
+  [directory, join(directory, 'blobs')].flatMap((folder) =>
+    readdirSync(folder).flatMap((name) =>
+      pattern.test(name) ? (statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? []) : [],
+    ),
+  );
+
+test("the bodies of a user's state machine outlast its log and all servers, and go when they are deleted", async (context) => {
+  const rig = await startRig(context, { scribes: 2 });
+  const start = (id: string) => rig.startWorker(id, { machine: DOCUMENTS, services: { documents: documentService } });
+  const workers = [await start('w1'), await start('w2')];
+  await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
+  const bodies = [1, 4096, MIB + 1, 10 * MIB].map((bytes) => randomBytes(bytes));
+  const callers = [client, ...workers, client];
+  await Promise.all(bodies.map((body, at) => callers[at]!.propose(encode({ put: `${at}` }), { body, ...LONG })));
+  for (const [bytes, code] of [
+    [10 * MIB + 1, 'BAD_OPTION'],
+    [17 * MIB + 1, 'TOO_LARGE'],
+  ] as const)
+    await assert.rejects(client.propose(encode({ put: '0' }), { body: Buffer.alloc(bytes), ...LONG }), {
+      code,
+      outcome: 'not-executed',
+    });
+  assert.ok((await workers[0]!.takeSnapshot({ compact: true })).bytes < 4096);
+  await until('the log to be dropped', () => rig.scribes.every((it) => it.status().logStart.index > 0) || undefined);
+  await rig.stopAll();
+  await Promise.all([rig.startScribe(0), rig.startScribe(1), start('w1')]);
+  await client.ready(LONG);
+  for (const [at, body] of bodies.entries()) {
+    assert.ok(body.equals((await readDocument(client, `${at}`))!));
+    await client.propose(encode({ remove: `${at}` }), LONG);
+  }
+  await until('the packs to go', () => rig.scribes.every((it) => it.status().packs.held === 0) || undefined);
+});
+
+test('a catalog that forgets the open pack, or is malformed, is refused', async (context) => {
+  let store!: PackStore;
+  const documents: ServiceFactory = ({ openPacks, readApplied }) => {
+    store = openPacks();
+    const livePacks = async () => decode(await readApplied(Buffer.alloc(0)));
+    return { bodies: { packBytes: MIB, packMillis: 600_000 }, livePacks, stop: () => store.close() };
+  };
+  const worker = await (await startRig(context)).startWorker('w', { machine: DOCUMENTS, services: { documents } });
+  await worker.propose(encode({ put: 'a' }), { body: Buffer.from('a'), ...LONG });
+  const catalog = decode(await worker.read(Buffer.alloc(0)));
+  await store.retain(catalog);
+  for (const slip of [{ live: [], open: [] }, { live: [{ pack: 5 }] }, { through: 0 }, { open: undefined }])
+    await assert.rejects(store.retain({ ...catalog, ...slip }), { code: 'BAD_OPTION', message: /deletes nothing/ });
+});
+
+test('an unsafe recovery finds the bodies on a scribe that has missed the snapshot which names them', async (context) => {
+  const rig = await startRig(context, { scribes: 3 });
+  const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
+  await fill([new NamedLogs(worker, LONG).log('a')], 2);
+  await rig.scribes[2]!.stop();
+  await worker.takeSnapshot();
+  const survivor = await rig.startScribe(2);
+  await until(
+    'the snapshot and the pack',
+    () => (survivor.status().packs.held === 1 && survivor.status().snapshot) || undefined,
+  );
+  await rig.stopAll();
+  assert.deepEqual((await planRecovery([rig.pathOf('s2')], true)).packs, { found: 1, lost: 0 });
+});
+
+test('a record of 16 MiB is read back, and a reader whose records are trimmed and gone is told just that', () =>
+  withCluster(ONE_SCRIBE, async (cluster) => {
+    await using client = await connect(cluster);
+    const logs = new NamedLogs(client, LONG);
+    const [long, log, record] = [logs.log('long'), logs.log('a'), randomBytes(16 * MIB)];
+    await long.append(record);
+    await assert.rejects(long.append(Buffer.alloc(16 * MIB + 1)), { code: 'TOO_LARGE' });
+    assert.ok(record.equals((await long.read().next()).value!.bytes));
+    assert.ok(record.equals((await long.group('g').receive())[0]!.bytes));
+    await long.delete();
+    await fill([log], 20);
+    const trim = async (): Promise<void> => {
+      await log.truncatePrefix(19);
+      await until('the packs to go', async () => (await cluster.scribeStatus('a'))?.packs.held === 1 || undefined);
+    };
+    await assert.rejects(
+      checkRecords(log, (index) => index === 3 && trim()),
+      { code: 'RANGE_GONE' },
+    );
+  }));
+
+for (const fault of budget(['power cut'], ['power cut', 'kill']))
+  test(
+    `the only scribe loses no body by a ${fault} in any step of keeping and compacting`,
+    { skip: noLazyDisk() ?? false },
+    () =>
+      withCluster({ ...ONE_SCRIBE, lazyDisk: true }, async (cluster) => {
+        await using client = await connect(cluster);
+        const [stays, goes] = ['stays', 'goes'].map((name) => new NamedLogs(client, LONG).log(name)) as [
+          NamedLog,
+          NamedLog,
+        ];
+        const sizes = (pattern: RegExp): number[] => sizesIn(cluster.scribes[0]!.directory, pattern);
+        const kept = (): number => sizes(/^kept-/).filter((bytes) => bytes > 0).length;
+        const failAt = async (step: string, isReached: () => boolean): Promise<void> => {
+          await until(step, () => isReached() || undefined);
+          await (fault === 'kill' ? cluster.process('a').killHard() : cluster.losePower(['a'], 0.5));
+          await cluster.startScribe('a');
+        };
+        await Promise.all([fill([stays, goes], 16), failAt('a marked segment', () => sizes(/^kept-/).length > 1)]);
+        cluster.setSyncMillis(60); // so that each step lasts long enough to be seen
+        await Promise.all([scriptorium(...dropLog(cluster)), failAt('an index', () => sizes(/\.index$/).length > 0)]);
+        await until('a snapshot', async () => (await scriptorium(...dropLog(cluster))).code === 0 || undefined);
+        await failAt('a kept segment', () => kept() > 0);
+        assert.equal(await checkRecords(goes), 16);
+        await until('both segments to be kept', () => kept() === 2 || undefined);
+        await goes.delete();
+        await failAt('the first copy to be written', () =>
+          sizes(/\.unfinished$|^\d{16}\.blob$/).some((bytes) => bytes >= MIB),
+        );
+        await failAt('some copies', () => sizes(/^\d{16}\.blob$/).length > 2);
+        await failAt('a deleted segment', () => kept() < 2);
+        await until('the end of compaction', () => kept() === 0 || undefined);
+        assert.equal(await checkRecords(stays), 16);
+      }),
+  );
+
+test(
+  'bodies are refused before they fill a disk, and deleting half of them makes room',
+  { skip: noLoopDisks() },
+  async () =>
+    (await createCluster(ONE_SCRIBE)).endAfter(async (cluster) => {
+      const disk = LoopDisk.create(join(cluster.directory, 'disk'), 128);
+      try {
+        const directory = join(disk.path, 'a');
+        await succeed('init', '--cluster', cluster.clusterFile, '--only', 'a', '--dir', directory, ...SMALL_SEGMENTS);
+        cluster.scribes[0] = { ...cluster.scribes[0]!, directory };
+        await cluster.startAll();
+        await using client = await connect(cluster);
+        await client.ready(LONG);
+        const [hasty, logs] = [new NamedLogs(client, { deadlineMillis: 10_000 }), new NamedLogs(client, LONG)];
+        await assert.rejects(fill([hasty.log('stays'), hasty.log('goes')], 64), { code: /^DEADLINE/ });
+        const waiting = logs.log('waits').append(Buffer.alloc(8 * MIB));
+        await logs.log('small').append(Buffer.from('passes'));
+        assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /full-of-packs/);
+        const { lastIndex } = await logs.log('stays').status();
+        assert.ok(lastIndex >= 16, `the disk is full after ${2 * lastIndex} MiB`);
+        await logs.log('goes').delete();
+        await waiting;
+        assert.equal(await checkRecords(logs.log('stays')), lastIndex);
+      } finally {
+        await cluster.processes.get('a')?.killHard();
+        disk.remove();
+      }
+    }),
+);
+
+test('a wiped scribe fetches all bodies while more are written, and no server holds them in memory', (context) =>
+  withCluster({ workers: 1, machine: 'scriptorium/logs', initFlags: budget(SMALL_SEGMENTS, []) }, async (cluster) => {
+    await using client = await connect(cluster);
+    const logs = new NamedLogs(client, LONG);
+    const [old, more, records] = [
+      ['w', 'x', 'y', 'z'].map((name) => logs.log(name)),
+      logs.log('more'),
+      budget(10, 512),
+    ];
+    await Promise.all(old.map((log) => fill([log], records)));
+    await succeed(...dropLog(cluster));
+    await cluster.process('c').killHard();
+    const { address } = await cluster.startNonVoter('c', 'c');
+    const member = {
+      scribeId: 'c',
+      address,
+      storageUuid: (await until('c', () => cluster.scribeStatus('c'))).storageUuid,
+    };
+    let [written, isOver] = [0, false];
+    const write = async (): Promise<void> => {
+      while (!isOver && written < 4 * records) await more.append(recordOf(more, ++written));
+    };
+    const change = client.changeMembers({ kind: 'replace', scribeId: 'c', member }, { deadlineMillis: 600_000 });
+    await Promise.all([write(), change.finally(() => (isOver = true))]);
+    for (const [id, { pid }] of cluster.processes) {
+      const peakBytes = 1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]);
+      context.diagnostic(`${id} has needed ${Math.round(peakBytes / MIB)} MiB`);
+      assert.ok(peakBytes < 512 * MIB);
+    }
+    for (const scribeId of ['a', 'b']) {
+      await client.changeMembers({ kind: 'remove', scribeId }, LONG);
+      await cluster.forgetScribe(scribeId);
+    }
+    for (const log of [...old, more]) assert.equal(await checkRecords(log), log === more ? written : records);
+    context.diagnostic(`${written} MiB were written meanwhile`);
+  }));
