@@ -31,8 +31,8 @@ for (const format of FORMATS)
   });
 
 for (const [what, format, input, code] of [
-  ['a line that is too long', 'lines', `ok\n${'x'.repeat(2 ** 20)}\nlater\n`, 'TOO_LARGE'],
-  ['a line without an end', 'lines', `ok\n${'x'.repeat(2 ** 21)}`, 'TOO_LARGE'],
+  ['a line that is too long', 'lines', `ok\n${'x'.repeat(2 ** 24 + 1)}\nlater\n`, 'TOO_LARGE'],
+  ['a line without an end', 'lines', `ok\n${'x'.repeat(2 ** 24 + 2)}`, 'TOO_LARGE'],
   ['a record that is cut off', 'binary', '\x02\0\0\0ok\x09\0\0\0short', 'BAD_OPTION'],
   ...['{', 'null', '{"text":1}', '{"base64":"a b"}', '{"text":"\\ud800"}', '{"text":"","base64":""}'].map(
     (line) => [line, 'json', `{"text":"ok"}\n${line}\n{"text":"later"}\n`, 'BAD_OPTION'] as const,

@@ -1,8 +1,8 @@
 /** How records travel through a pipe. No form of input makes the reader hold more than one record's worth of it. */
 import { isUtf8 } from 'node:buffer';
+import { MAX_RECORD_BYTES } from '../../../apps/logs/format/body.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
 export const FORMATS = ['lines', 'json', 'binary'] as const;
 export type Format = (typeof FORMATS)[number];
@@ -10,7 +10,7 @@ export type Format = (typeof FORMATS)[number];
 const NEWLINE = Buffer.from('\n');
 const LENGTH_BYTES = 4;
 /** JSON spells a control character with six bytes. */
-const MAX_UNIT_BYTES = { lines: MAX_ENTRY_BYTES, json: 7 * MAX_ENTRY_BYTES, binary: MAX_ENTRY_BYTES };
+const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, binary: LENGTH_BYTES + MAX_RECORD_BYTES };
 
 const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
 
@@ -31,6 +31,8 @@ export function encodeRecord(format: Format, log: string, record: LogRecord): re
 export class RecordDecoder {
   readonly #format: Format;
   #rest: Buffer = Buffer.alloc(0);
+  /** Free memory behind `#rest`, so that a long record is not copied anew for each chunk. */
+  #free: Buffer = Buffer.alloc(0);
   #count = 0;
 
   constructor(format: Format) {
@@ -38,10 +40,17 @@ export class RecordDecoder {
   }
 
   *push(chunk: Buffer): Generator<Uint8Array, void> {
-    this.#rest = Buffer.concat([this.#rest, chunk]);
-    for (let unit = this.#cut(); unit !== null; unit = this.#cut()) yield this.#recordOf(unit);
+    const length = this.#rest.length + chunk.length;
+    if (chunk.length > this.#free.length) {
+      const memory = Buffer.concat([this.#rest], this.#rest.length + length);
+      [this.#rest, this.#free] = [memory, memory.subarray(this.#rest.length)];
+    }
+    this.#free = this.#free.subarray(chunk.copy(this.#free));
+    this.#rest = Buffer.from(this.#rest.buffer, this.#rest.byteOffset, length);
+    if (this.#format === 'binary' || chunk.includes(NEWLINE))
+      for (let unit = this.#cut(); unit !== null; unit = this.#cut()) yield this.#recordOf(unit);
     if (this.#rest.length > MAX_UNIT_BYTES[this.#format])
-      throw new ScriptoriumError('TOO_LARGE', `record ${this.#count + 1} of the input has more than 1 MiB`);
+      throw new ScriptoriumError('TOO_LARGE', `record ${this.#count + 1} of the input has more than 16 MiB`);
   }
 
   /** The last line needs no line feed. */
