@@ -1,7 +1,7 @@
 /** Unsafe recovery on directories of scribes that do not run: what disks cannot read, disks that are full, and kill -9. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { watch } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -23,14 +23,16 @@ import { start } from '../../cli/program.ts';
 import { alter } from '../../e2e/inspection.ts';
 import { mountMemory } from '../../harness/mount.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
+import { blocksNamed, damage } from '../../storage/objects.ts';
 import { makeBatch, SEGMENT_BYTES, TestJournal } from '../../storage/temporary.ts';
-import { allOf, BLOCKS, coverStart, sourceOf } from './snapshot-sources.ts';
+import { allOf, coverStart, sourceOf } from './snapshot-sources.ts';
 
 const MEBIBYTE = 1 << 20;
 const SCRIBES = ['a', 'b', 'c', 'd', 'e'];
 /** Entry 1 names the scribes; the others follow, one in each batch. */
 const ENTRIES = 9;
 const ENTRY_BYTES = 5000;
+const BLOCKS = blocksNamed('the state', 3);
 
 interface Lost {
   readonly file: ClusterFile;
@@ -63,16 +65,6 @@ async function flip(directory: string, index: number): Promise<void> {
   const block = blocks.filter(({ bodyBytes }) => bodyBytes > ENTRY_BYTES)[index - 2]!;
   const { name } = segments.find(({ number }) => number === block.segment)!;
   alter(join(directory, name), block.offset + (ENTRY_BYTES >> 1), 1, (bytes) => {
-    bytes[0]! ^= 0x10;
-  });
-}
-
-/** Changes a byte where the only segment of a directory has `content` first. */
-function damageFirst(directory: string, content: Buffer): void {
-  const file = join(directory, 'segment-0000000000000001.log');
-  const offset = readFileSync(file).indexOf(content);
-  assert.notEqual(offset, -1);
-  alter(file, offset, 1, (bytes) => {
     bytes[0]! ^= 0x10;
   });
 }
@@ -114,8 +106,8 @@ test('P31: a snapshot that is damaged on every disk, each time in another block,
   const directories = ['a', 'b'].map(lost.directoryOf);
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: lost.file.scribes } };
   for (const [number, directory] of directories.entries()) {
-    await coverStart(directory, sourceOf({ id: { index: 5, term: 2 }, configuration }));
-    damageFirst(directory, BLOCKS[number]!);
+    await coverStart(directory, sourceOf({ id: { index: 5, term: 2 }, configuration }, BLOCKS));
+    damage(directory, BLOCKS[number]!);
   }
   const into = temporaryDirectory();
   await recover(await planRecovery(directories, false), into, false);
@@ -129,9 +121,9 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
   const [a, b] = ['a', 'b'].map(lost.directoryOf) as [string, string];
   const { scribes } = lost.file;
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes } };
-  const source = sourceOf({ id: { index: 5, term: 2 }, configuration });
+  const source = sourceOf({ id: { index: 5, term: 2 }, configuration }, BLOCKS);
   for (const directory of [a, b]) await coverStart(directory, source);
-  damageFirst(a, BLOCKS[1]!);
+  damage(a, BLOCKS[1]!);
   const plan = await planRecovery([a, b], false);
   assert.deepEqual([plan.chosen.directory, plan.snapshot?.directory], [a, b]);
   const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
@@ -153,12 +145,9 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
   const { logs } = await inspectDirectory(join(into, 'a'));
   assert.deepEqual(
     logs.map(({ sublog, logStart, tail }) => [sublog, logStart.index, tail.index]),
-    [
-      [CLUSTER_SUBLOG, 5, tail.index],
-      [1, 0, BLOCKS.length + 3], // the snapshot, its checksums and two labels
-    ],
+    [[CLUSTER_SUBLOG, 5, tail.index]],
   );
-  damageFirst(b, BLOCKS[1]!);
+  damage(b, BLOCKS[1]!);
   await assert.rejects(planRecovery([a, b], false), { code: 'CORRUPT', message: /begins after entry 5, and none/ });
 });
 
