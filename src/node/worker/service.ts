@@ -74,7 +74,7 @@ export interface Service {
 
 /**
  * How a leader treats the bodies of commands.
- * @example const bodies: BodyPolicy = { packBytes: 2 ** 25, packMillis: 10_000 };
+ * @example const bodies = { packBytes: 2 ** 25, packMillis: 10_000 };
  */
 export interface BodyPolicy extends PackLimits {
   /**
