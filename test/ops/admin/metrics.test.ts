@@ -49,7 +49,7 @@ function printed(): readonly string[] {
     { endsMillis: 9000 },
     judge({ cluster: madeUpCluster({ quorum: false }) }),
     [
-      ...logsMetrics(logs),
+      ...logsMetrics(logs, 0),
       ...archiveMetrics(undefined),
       ...http,
       ...comparisonMetrics({ comparisons: 1, differences: 0 }),

@@ -4,7 +4,6 @@ import {
   type BodyPolicy,
   type Caller,
   type Clock,
-  counter,
   type PackCatalog,
   ScriptoriumError,
   type Service,
@@ -84,11 +83,7 @@ export class LogServer implements Service {
   }
 
   metrics(): readonly ServiceMetric[] {
-    const sent = 'Packs that were sent to the scribes, because too few could assemble them.';
-    return [
-      ...logsMetrics(this.#summary.status),
-      counter('scriptorium_worker_sent_packs_total', sent, this.#packer.sentPacks),
-    ];
+    return logsMetrics(this.#summary.status, this.#packer.sentPacks);
   }
 
   admit(bytes: number): string | null {

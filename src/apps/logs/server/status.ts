@@ -149,11 +149,16 @@ const logTables = (logs: LogsStatus): readonly StatusTable[] => [
   ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
 ];
 
-export function logsMetrics(logs: LogsStatus): readonly ServiceMetric[] {
+export function logsMetrics(logs: LogsStatus, sentPacks: number): readonly ServiceMetric[] {
   const of = (figure: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
     logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[figure] })) ??
     [];
   return [
+    counter(
+      'scriptorium_worker_sent_packs_total',
+      'Packs that were sent to the scribes, because too few could assemble them.',
+      sentPacks,
+    ),
     gauge('scriptorium_worker_groups', 'Consumer groups that exist.', logs.groups?.count ?? 0),
     gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
     gauge(
