@@ -254,17 +254,19 @@ TEST(
     Durable durable;
     const auto journal = MustOpen(disk, scratch, setting, durable);
     DriveUntil(*journal, durable, journal->Append(Batches(*journal, 1)).value());
-    disk.SetFull(true);
-    Result<uint64_t> last = journal->Append(Batches(*journal, 1));
     int changed = 0;
-    // The thread that makes the next segment may find out first, and then nothing is taken.
-    while (last.status().code() == Code::kNoSpace) {
-      disk.SetFull(false);
-      changed += 2;
-      DriveUntil(*journal, [&] { return durable.spaces == changed; });
-      disk.SetFull(true);
-      last = journal->Append(Batches(*journal, 1));
-    }
+    // A seal, or the thread that makes the next segment, may find out first, and then nothing is taken.
+    const auto append_to_full_disk = [&] {
+      for (;;) {
+        disk.SetFull(true);
+        Result<uint64_t> ticket = journal->Append(Batches(*journal, 1));
+        if (ticket.status().code() != Code::kNoSpace) return ticket;
+        disk.SetFull(false);
+        changed += 2;
+        DriveUntil(*journal, [&] { return durable.spaces == changed; });
+      }
+    };
+    const Result<uint64_t> last = append_to_full_disk();
     CHECK_OK(last.status());
     DriveUntil(*journal, [&] { return durable.spaces == changed + 1; });
     CHECK(journal->stats().no_space);
@@ -274,13 +276,13 @@ TEST(
     CHECK(durable.durable < last.value());
     disk.SetFull(false);
     DriveUntil(*journal, durable, last.value());
-    DriveUntil(*journal, [&] { return durable.spaces == changed + 2; });
+    changed += 2;
+    DriveUntil(*journal, [&] { return durable.spaces == changed; });
     const Result<uint64_t> vote = journal->SaveHardState(0, {2, {}});
     CHECK_OK(vote.status());
     DriveUntil(*journal, durable, vote.value());
     holds = Describe(*journal);
-    disk.SetFull(true);
-    CHECK_OK(journal->Append(Batches(*journal, 1)).status());
+    CHECK_OK(append_to_full_disk().status());
     durable.may_fail = Code::kNoSpace;
     CHECK_CODE(journal->Close(), Code::kNoSpace);
   }
