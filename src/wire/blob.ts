@@ -61,10 +61,8 @@ export const partOf = ({ data, sums }: Piece, block: number, blocks: number): Pi
 });
 
 /** `data` consists of whole blocks, and is not copied. */
-export function summed(
-  data: Uint8Array,
-  sums: Uint8Array = Buffer.allocUnsafe(SUM_BYTES * blocksIn(data.length)),
-): Piece {
+export function summed(data: Uint8Array): Piece {
+  const sums = Buffer.allocUnsafe(SUM_BYTES * blocksIn(data.length));
   sumBlocks(data, sums);
   return { data, sums };
 }

@@ -1,7 +1,7 @@
 /**
  * A frame carries one message. It consists of a 24-byte header and a head with the message fields. In some messages,
- * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. These have their own
- * checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
+ * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. What follows has
+ * its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
  *
  *    0 u32 CRC32C of bytes [4, headBytes)
  *    4 u32 headBytes: length of header and head

@@ -1,4 +1,5 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
+import { MAX_BODY_RECORDS } from '../logs/format/body.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { NAME } from '../logs/format/names.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
@@ -9,8 +10,6 @@ import { type Position, parseOffset } from './offsets.ts';
 import { malformed, Refusal } from './refusal.ts';
 
 const ROOT = '/v1/stream/';
-/** Leaves room in a command for a consumer group to move the record to its dead-letter log. */
-const MAX_MESSAGES = 250_000;
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
@@ -61,9 +60,9 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
 export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
   if (body.length === 0) return [];
   if (mediaType !== JSON_TYPE) return [body];
-  const messages = splitMessages(body, MAX_MESSAGES);
+  const messages = splitMessages(body, MAX_BODY_RECORDS);
   if (messages === null) throw malformed('the body is no JSON in UTF-8');
-  if (messages.length > MAX_MESSAGES) throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages`);
+  if (messages.length > MAX_BODY_RECORDS) throw new Refusal(413, `a body has at most ${MAX_BODY_RECORDS} messages`);
   return messages;
 }
 

@@ -16,7 +16,7 @@ export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;
 /** Only a single record makes a longer run. */
 export const MAX_RUN_BYTES = 1024 * 1024;
 /** The leader looks at each, on the thread that leads. */
-const MAX_BODY_RECORDS = 250_000;
+export const MAX_BODY_RECORDS = 250_000;
 const IN_BODY = 0xffff_ffff;
 
 const RUN = struct({ count: u32, bytes: u32 }).refuse(

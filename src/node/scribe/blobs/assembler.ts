@@ -149,11 +149,13 @@ function* inReads({ source, offset, length, to }: Copy): Generator<Copy, void> {
 /** Each read has little more than twice READ_BYTES at most. */
 function* readsOf<Span extends PackRange>(spans: readonly Span[]): Generator<readonly Span[], void> {
   let read: Span[] = [];
+  let blocks = 0;
   for (const span of spans) {
     read.push(span);
-    if (blocksOfAll(read.map(blocksTouchedBy)) * BLOB_BLOCK_BYTES < READ_BYTES) continue;
+    blocks += blocksTouchedBy(span).blocks;
+    if (blocks * BLOB_BLOCK_BYTES < READ_BYTES) continue;
     yield read;
-    read = [];
+    [read, blocks] = [[], 0];
   }
   if (read.length > 0) yield read;
 }

@@ -1,5 +1,5 @@
 /**
- * Serves those who read blobs. The disk fills the memory from which the reply is sent. All of them together
+ * Serves those who read blobs. The addon fills the memory from which the reply is sent. All of them together
  * get a bounded share of disk and memory, so that the log never waits behind many readers.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
