@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- follow`: how long after its writer has the answer a follower of a quiet log has a record, at each of
+ * `npm run bench -- follow [BYTES]`: how long after its writer has the answer a follower of a quiet log has a record, at each of
  * five workers. The leader sends the log to three others; the last gets only what is committed. Writer and follower share this
  * process and its clock, but no connection. A negative delay means that the follower was first.
  */
@@ -14,7 +14,7 @@ const WARM_UP = { rounds: 100, millis: 1000, quietMillis: 0 };
 /** The quiet is long enough for every thread to fall asleep. */
 const SAMPLING = { rounds: 100, millis: 2500, quietMillis: 10 };
 const DEADLINE_MILLIS = 60_000;
-const RECORD = Buffer.alloc(256);
+const RECORD = Buffer.alloc(Number(process.argv[2] ?? 256));
 
 async function delaysAt(id: string, address: string, writer: NamedLogs): Promise<number[]> {
   // A client leaves a worker only if that refuses it, and every worker serves reads.

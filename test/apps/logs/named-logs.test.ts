@@ -38,7 +38,7 @@ test('appends that wait at the same time travel in one command, as many as fit',
   assert.equal(local.index, 1);
   await appendTo(4097, 0);
   assert.equal(local.index, 3, 'one command has at most 4096 operations');
-  await appendTo(250, 10_000);
+  await appendTo(2500, 1000);
   assert.equal(local.index, 6, 'and 1 MiB');
   await appendTo(5, 0.4 * MEBIBYTE);
   assert.equal(local.index, 6 + 2 * 3, 'also with its body, which has an entry of its own');

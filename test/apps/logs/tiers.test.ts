@@ -152,6 +152,44 @@ test('logs that are written in turn keep few extents, in few packs', async (cont
   assert.equal((await readAll(world.logs.log('a'))).length, 200);
 });
 
+describe('appends of a few KiB', () => {
+  const names = Array.from({ length: 64 }, (_, number) => `log-${number}`);
+  const recordOf = (name: string, round: number) => Buffer.alloc(4000, `${name}:${round};`);
+  const appendToAll = ({ logs }: PackedLogs, round: number) =>
+    Promise.all(names.map((name) => logs.log(name).append(recordOf(name, round))));
+
+  test('pass the tails by while their client is busy, and are merged on the scribes', async (context) => {
+    const world = new PackedLogs(context, 8 * 2 ** 20);
+    for (let round = 0; round < 40; round++) await appendToAll(world, round);
+    assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
+    await world.pass(5000);
+    const query = encodeRead({ log: 'log-7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
+    assert.ok(decodePackedPage(await world.ask(query))!.extents.length < 8);
+    assert.ok(world.packs.sentBytes < world.catalog.storedBytes / 20);
+    assert.deepEqual(
+      (await readAll(world.logs.log('log-7'))).map(({ text }) => text),
+      Array.from({ length: 40 }, (_, round) => recordOf('log-7', round).toString()),
+    );
+    for (let round = 0; round < 8; round++) await world.logs.log('quiet').append(recordOf('quiet', round));
+    assert.ok(world.catalog.tailBytes > 0);
+  });
+
+  test('wait while merging is far behind, but only for a few packs', async (context) => {
+    const world = new PackedLogs(context, 256 * 1024);
+    for (let round = 0; round < 3; round++) await appendToAll(world, round);
+    await world.pass(5000);
+    for (let round = 3; round < 20; round++) await appendToAll(world, round);
+    world.packs.disturb = (call) => (call === 'write' ? pause(500) : undefined);
+    await world.pass(300);
+    assert.equal(world.packer.admit(1), null);
+    world.packer.expectSmall(2 ** 40);
+    assert.match(world.packer.admit(1)!, /wait to be merged/);
+    await world.pass(4000);
+    assert.equal(world.packer.admit(1), null);
+    assert.notDeepEqual(world.catalog.writing, [], 'merging goes on');
+  });
+});
+
 test('a quiet log does not keep the packs of a busy one', async (context) => {
   const world = new PackedLogs(context, 16 * 1024);
   const [quiet, busy] = [world.logs.log('quiet'), world.logs.log('busy')];

@@ -19,6 +19,7 @@ import {
   MAX_RECORD_BYTES,
   MAX_STORED_BYTES,
   MIN_BODY_BYTES,
+  MIN_SHARED_BYTES,
   tooLarge,
   writeToBody,
 } from '../format/body.ts';
@@ -67,8 +68,10 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
 /** Of operations and body together. The body then travels in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
-/** Of an append without its records. */
-const MAX_HEAD_BYTES = 1536;
+/** What an append takes to say where its records are, if it is small enough to share a command. */
+const PLACE_BYTES = 14;
+/** While commands are this large on average, their callers want throughput. Before, followers get records sooner from memory. */
+const BUSY_BYTES = 128 * 1024;
 const MAX_PLAIN_LOGS = 65_536;
 
 function writerFor(expectedBytes: number): Pooled {
@@ -84,6 +87,8 @@ export class Sender {
   /** Logs that were no JSON streams at the last large append. The state machine cannot check a body, so for others, this does. */
   readonly #plainLogs = new Set<string>();
   #lastBytes = 256;
+  /** Of the last few commands, with their bodies. */
+  #meanBytes = 0;
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
@@ -119,7 +124,7 @@ export class Sender {
       isAppend && !isInBody(operation.records)
         ? bodyBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
         : 0;
-    if (isAppend && bytes >= MIN_BODY_BYTES) {
+    if (isAppend && bytes >= (this.#meanBytes < BUSY_BYTES ? MIN_BODY_BYTES : MIN_SHARED_BYTES)) {
       this.#addWithBody(operation, operation.records as readonly Uint8Array[], bytes, waiting);
       return;
     }
@@ -137,9 +142,10 @@ export class Sender {
     waiting: Waiting,
   ): void {
     const { kind, log } = operation;
-    encodeOperation({ ...operation, records: [] }, SCRATCH); // throws before the body has records that no operation names
+    // This also throws before the body has records that no operation names.
+    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + PLACE_BYTES;
     const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
-    const command = this.#batcher.batchFor(bytes + MAX_HEAD_BYTES, this.#appendOptions);
+    const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
     command.body ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
     const inBody = writeToBody(command.body.writer, records, !isTakenForPlain && records.every(isJson));
     command.writer.raw(encodeOperation({ ...operation, records: inBody }, SCRATCH));
@@ -162,6 +168,7 @@ export class Sender {
       );
       if (body !== null) pool.give(body.memory);
       this.#lastBytes = writer.length;
+      this.#meanBytes += (writer.length + (body?.writer.length ?? 0) - this.#meanBytes) / 4;
       const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);

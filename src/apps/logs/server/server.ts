@@ -12,7 +12,7 @@ import {
   type ServiceStatus,
   systemClock,
 } from '../../../service.ts';
-import { checkBody } from '../format/body.ts';
+import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';
 import { namesExtents } from '../format/packed-page.ts';
@@ -61,11 +61,12 @@ export class LogServer implements Service {
     this.bodies = {
       packBytes: bodyPackBytesOf(host.packing),
       packMillis: host.packing.packMillis,
-      check: (command, body) =>
-        checkBody(
-          decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((operation) => bodyRecordsOf(operation) ?? []),
-          body,
-        ),
+      check: (command, body) => {
+        const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => bodyRecordsOf(it) ?? []);
+        checkBody(appends, body);
+        for (const { runs } of appends)
+          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#packer.expectSmall(bytes);
+      },
     };
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);

@@ -55,36 +55,34 @@ export class Records {
   /** Appends records that lie in the body of the command that is being applied. */
   appendBody({ offset, runs }: BodyRecords, oldestMillis: number): void {
     const { pack, offset: start } = this.#ledger.source!.body!;
-    let [firstIndex, at] = [this.tail.firstIndex, start + offset];
-    const add = (extent: Extent, replaced = 0): void => {
-      this.extents.replace(this.extents.length - replaced, this.extents.length, [extent]);
-      firstIndex = extent.firstIndex + extent.count;
-    };
-    // Cut by content alone: where the tail's buffers end differs between workers.
-    while (firstIndex < this.tail.nextIndex) {
-      const records = joined([...this.tail.read(firstIndex, Number.POSITIVE_INFINITY, MAX_RUN_BYTES / 4)]);
-      add({
-        pack: IN_MEMORY,
-        offset: 0,
-        firstIndex,
-        count: countOf(records),
-        bytes: records.length,
-        oldestMillis: recordTime(records, 0),
-        records,
-      });
-    }
+    const { extents, tail } = this;
+    let firstIndex = tail.nextIndex;
+    let at = start + offset;
+    if (tail.firstIndex < firstIndex) this.#sealTail();
     for (const { count, bytes } of runs) {
-      const last = this.extents.length === 0 ? null : this.extents.at(this.extents.length - 1);
+      const { last, length } = extents;
       const goesOn =
         last?.pack === pack && last.offset + last.bytes === at && last.firstIndex + last.count === firstIndex;
       if (goesOn && last.oldestMillis === oldestMillis && last.bytes + bytes <= MAX_RUN_BYTES)
-        add({ ...last, count: last.count + count, bytes: last.bytes + bytes }, 1);
-      else add({ pack, offset: at, firstIndex, count, bytes, oldestMillis });
+        extents.replace(length - 1, length, [{ ...last, count: last.count + count, bytes: last.bytes + bytes }]);
+      else extents.push({ pack, offset: at, firstIndex, count, bytes, oldestMillis });
+      firstIndex += count;
       at += bytes;
     }
-    this.#ledger.tailBytes -= this.tail.byteLength;
-    this.tail.truncatePrefix(firstIndex);
-    this.tail.restore(firstIndex, []);
+    tail.restore(firstIndex, []);
+  }
+
+  /** Turns the tail into extents in memory. It is cut by content alone: where its buffers end differs between workers. */
+  #sealTail(): void {
+    const { extents, tail } = this;
+    for (let { firstIndex } = tail; firstIndex < tail.nextIndex; ) {
+      const records = joined([...tail.read(firstIndex, ALL, MAX_RUN_BYTES / 4)]);
+      const run = { firstIndex, count: countOf(records), bytes: records.length, oldestMillis: recordTime(records, 0) };
+      extents.replace(extents.length, extents.length, [{ pack: IN_MEMORY, offset: 0, ...run, records }]);
+      firstIndex += run.count;
+    }
+    this.#ledger.tailBytes -= tail.byteLength;
+    tail.truncatePrefix(tail.nextIndex);
   }
 
   /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its packs. */
@@ -154,7 +152,7 @@ export class Records {
     let bytes = 0;
     for (const { length } of this.tail.read(firstIndex, end - firstIndex, ALL)) bytes += length;
     if (!this.#covers(extent, { firstIndex, oldestMillis, bytes })) return false;
-    this.extents.replace(this.extents.length, this.extents.length, [extent]);
+    this.extents.push(extent);
     this.#dropTail(end);
     return true;
   }

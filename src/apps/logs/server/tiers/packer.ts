@@ -3,7 +3,7 @@
  * on side by side, each a pack at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
-import { pause, systemClock } from '../../../../service.ts';
+import { systemClock } from '../../../../service.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
@@ -30,9 +30,9 @@ interface Sweep {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** A byte is merged about twice. */
-const TIDY_PACKS_PER_FLUSH = 2;
-/** Flushes wait when tidying is so far behind, or appends that never let up would fill the memory with small extents. */
+/** Roughly, for one that comes in a small extent. */
+const MERGES_PER_BYTE = 2;
+/** Appends wait when tidying is so far behind, or those that never let up would fill the memory with small extents. */
 const MAX_OWED_PACKS = 256;
 /** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
 const PAUSE_PER_PLANNING = 10;
@@ -82,12 +82,20 @@ export class Packer {
     return !this.#isStopped && this.#host.isLeader();
   }
 
-  /** Slows appends down to the speed of packing: while the tails are at their bound, returns why a command must wait. */
+  /** Slows appends down to the speed of packing and merging: returns why a command must wait. */
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes)
       return `records of named logs wait to be packed (${this.error ?? 'they come faster than the scribes store them'})`;
+    if (this.#tidyStep !== null && this.#owedPacks > MAX_OWED_PACKS && !this.#readsArchive)
+      return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
     this.#tailBytes += bytes;
     return null;
+  }
+
+  /** So many bytes are going to be small extents. The debt is bounded, so that no append waits for more than a few packs. */
+  expectSmall(bytes: number): void {
+    const packs = (MERGES_PER_BYTE * bytes) / this.#host.packing.packBytes;
+    this.#owedPacks = Math.min(this.#owedPacks + packs, MAX_OWED_PACKS + 2 * MERGES_PER_BYTE);
   }
 
   #measured(tailBytes: number, maxTailBytes: number): void {
@@ -162,9 +170,7 @@ export class Packer {
     if (!wasTidying)
       for (const pack of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves: [] });
     if (catalog.tailBytes >= this.#host.packing.packBytes || systemClock.now() >= this.#flushAt) {
-      while (this.#tidyStep !== null && this.#owedPacks > MAX_OWED_PACKS && !this.#readsArchive)
-        await Promise.race([this.#tidyStep, pause(tickMillisOf(this.#host.packing))]);
-      this.#owedPacks += TIDY_PACKS_PER_FLUSH;
+      this.expectSmall(Math.min(catalog.tailBytes, this.#host.packing.packBytes));
       await this.#flush();
       catalog = await this.#catalog();
     }
@@ -178,6 +184,7 @@ export class Packer {
     this.#tidyStep = this.#tidy().then((isDone) => {
       this.#tidyStep = null;
       this.#owedPacks = this.#tidying.next === null ? 0 : this.#owedPacks - 1;
+      this.#host.resumeWrites();
       if (isDone) this.#goOnTidying();
       this.#wakeIn(isDone && !this.#mustPause ? 0 : tickMillisOf(this.#host.packing));
     });
@@ -258,6 +265,7 @@ export class Packer {
     }
     const readsArchive = builder.readsThrough(this.#host.coldTier()?.through ?? 0);
     if (!isFlush) this.#readsArchive = readsArchive;
+    if (readsArchive) this.#host.resumeWrites();
     if (this.#leads) await builder.carryOut(readsArchive);
   }
 

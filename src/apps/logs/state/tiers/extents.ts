@@ -16,6 +16,7 @@ let unpacked = { text: '', numbers: [] as readonly number[] };
 export class Extents {
   readonly #ledger: Ledger;
   #stored: string | number[] = '';
+  #length = 0;
   #byteLength = 0;
   /** The records of the extents that are in memory, by their first index. Null if there are none. */
   #held: Map<number, Uint8Array> | null = null;
@@ -32,7 +33,7 @@ export class Extents {
   }
 
   get length(): number {
-    return this.#numbers.length / FIELDS;
+    return this.#length;
   }
 
   get byteLength(): number {
@@ -40,8 +41,20 @@ export class Extents {
   }
 
   at(position: number): Extent {
-    const numbers = this.#numbers;
-    const start = position * FIELDS;
+    return this.#extentIn(this.#numbers, position * FIELDS);
+  }
+
+  /** Null if there is none. Like `push`, it leaves the others packed. */
+  get last(): Extent | null {
+    const stored = this.#stored;
+    if (this.#length === 0) return null;
+    if (typeof stored !== 'string') return this.at(this.#length - 1);
+    let start = stored.length;
+    for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
+    return this.#extentIn(unpackNumbers(stored, start), 0);
+  }
+
+  #extentIn(numbers: readonly number[], start: number): Extent {
     const extent = {
       pack: numbers[start + FIELD.pack] as number,
       offset: numbers[start + FIELD.offset] as number,
@@ -84,6 +97,16 @@ export class Extents {
     return low;
   }
 
+  /** Appends an extent that lies in a pack. */
+  push({ pack, offset, firstIndex, count, bytes, oldestMillis }: Extent): void {
+    const added = [pack, offset, firstIndex, count, bytes, oldestMillis];
+    this.#use(pack, bytes);
+    if (typeof this.#stored !== 'string') this.#stored.push(...added);
+    else if (this.#length >= MAX_PACKED) this.#stored = [...this.#numbers, ...added];
+    else this.#stored = [this.#stored, packNumbers(added)].join(''); // `+` would keep a tree of the parts
+    this.#length++;
+  }
+
   /** Puts `extents` in the place of those from `start` to before `end`. */
   replace(start: number, end: number, extents: readonly Extent[]): void {
     if (start === end && extents.length === 0) return;
@@ -102,6 +125,7 @@ export class Extents {
     const after = numbers.splice(start * FIELDS).slice((end - start) * FIELDS);
     for (const number of added) numbers.push(number);
     for (const number of after) numbers.push(number);
+    this.#length = numbers.length / FIELDS;
     this.#stored = numbers.length > MAX_PACKED * FIELDS ? numbers : packNumbers(numbers);
   }
 
@@ -124,9 +148,9 @@ function packNumbers(numbers: readonly number[]): string {
   return String.fromCharCode(...codes);
 }
 
-function unpackNumbers(text: string): number[] {
+function unpackNumbers(text: string, start = 0): number[] {
   const numbers: number[] = [];
-  for (let at = 0, number = 0, scale = 1; at < text.length; at++) {
+  for (let at = start, number = 0, scale = 1; at < text.length; at++) {
     const code = text.charCodeAt(at);
     number += (code % BASE) * scale;
     scale *= BASE;

@@ -3,6 +3,7 @@
  * behind the query.
  */
 import { keepShape } from '../../../../service.ts';
+import { MIN_BODY_BYTES } from '../../format/body.ts';
 import { recordsOf } from '../../format/packed-page.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
 import { countOf, joined, recordTime } from '../../format/records.ts';
@@ -20,7 +21,7 @@ const MAX_EXTENT_BYTES = 1024 * 1024;
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
-/** What came in a body is not written again for the sake of merging, unless all logs have so many extents. Each takes 48 bytes. */
+/** A large append is not written again for the sake of merging, unless all logs have so many extents. Each takes 48 bytes. */
 const MAX_EXTENTS = 2 ** 20;
 
 export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, logs.ledger).sweep(logs);
@@ -121,11 +122,7 @@ class Planner {
     const last = Math.min(records.extents.length, position + MAX_MERGED);
     let end = position;
     let sum = 0;
-    for (
-      ;
-      end < last && sum < full && records.extents.bytesAt(end) < full && this.#mayMerge(records.extents.packAt(end));
-      end++
-    )
+    for (; end < last && sum < full && this.#mayMerge(records.extents.packAt(end), records.extents.bytesAt(end)); end++)
       sum += records.extents.bytesAt(end);
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
@@ -134,9 +131,14 @@ class Planner {
     return isDue ? [records.ownPartOf(position)] : [];
   }
 
-  #mayMerge(pack: number): boolean {
-    const stays = this.#ledger.hasBodies(pack) && this.#ledger.extents < MAX_EXTENTS && !this.#victims.has(pack);
-    return pack !== IN_MEMORY && !stays;
+  #mayMerge(pack: number, bytes: number): boolean {
+    if (pack === IN_MEMORY || bytes >= this.#extentBytes / 2) return false;
+    return (
+      bytes < MIN_BODY_BYTES ||
+      !this.#ledger.hasBodies(pack) ||
+      this.#ledger.extents >= MAX_EXTENTS ||
+      this.#victims.has(pack)
+    );
   }
 
   #count(bytes: number): void {
