@@ -58,22 +58,25 @@ let shared: Buffer | undefined;
 /**
  * Reads sockets into one buffer. A `data` event would allocate for each read, and with TLS for each 16 KiB. Calls
  * `read` with all that `socket` has received and receives from now on. The first `length` bytes are valid, and only
- * during the call.
+ * during the call. If `next` returns memory, the next bytes go there instead.
  *
  * This is Node's option `onread`, which it offers neither for accepted sockets nor once a socket is open. So the fields
  * behind that option are set here. If a version of Node lacks them, `data` events do the same work more slowly.
  */
-function readReusing(socket: Socket, read: (bytes: Buffer, length: number) => void): void {
+function readReusing(socket: Socket, read: (bytes: Buffer, length: number) => void, next: () => Buffer | null): void {
   socket.on('data', (bytes: Buffer) => read(bytes, bytes.length));
   while (socket.read() !== null); // emits what is buffered, which later reads would overtake
   if (RUNTIME !== 'Node.js') return; // others have fields of the same names, which do something else
   const fields = Object.getOwnPropertySymbols(socket);
-  const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) => fields.find((it) => it.description === name));
+  const [buffer, callback, generator] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
+    fields.find((it) => it.description === name),
+  );
   const handle = handleOf(socket);
   if (buffer === undefined || callback === undefined || handle?.useUserBuffer === undefined) return;
   // With a byte to spare, no view covers all of this memory. That tells it from memory which a receiver may keep.
   shared ??= Buffer.allocUnsafeSlow(READ_BYTES + 1).subarray(0, READ_BYTES);
   Object.assign(socket, { [buffer]: shared, [callback]: (length: number, bytes: Buffer) => void read(bytes, length) });
+  if (generator !== undefined) Object.assign(socket, { [generator]: () => next() ?? shared });
   handle.useUserBuffer(shared);
 }
 
@@ -108,7 +111,7 @@ export class StreamFraming implements Framing {
     };
     this.#socket.on('end', () => handlers.ended());
     read(rest, rest.length);
-    readReusing(this.#socket, read);
+    readReusing(this.#socket, read, () => reader.destination);
   }
 
   send(message: Uint8Array): boolean {

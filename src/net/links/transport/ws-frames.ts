@@ -58,7 +58,11 @@ export interface FrameHandlers {
 
 /** A message that arrives in parts is put together in a pooled buffer. A larger one gets memory of its own. */
 const MAX_POOLED_BYTES = 512 * 1024;
+/** Those who dial mostly keep what they get, and would copy it out of a pooled buffer. */
+const MAX_POOLED_REPLY_BYTES = 64 * 1024;
 const pool = new BufferPool(8 * MAX_POOLED_BYTES);
+/** To copy less costs less than a system call that ends with the frame. */
+const MIN_DIRECT_BYTES = 64 * 1024;
 const NOTHING: Buffer = Buffer.alloc(0);
 
 /** Reads the frames of one connection. It holds one message at most, and copies none that arrives in one piece. */
@@ -90,6 +94,14 @@ export class FrameReader {
   /** True if a message has begun to arrive, and is not complete. */
   get isInMessage(): boolean {
     return this.#isInMessage;
+  }
+
+  /** Where the rest of a large frame belongs; null if there is none. `read` does not copy bytes that were received there. */
+  get destination(): Buffer | null {
+    const left = this.#length - this.#done;
+    return this.#done > 0 && left >= MIN_DIRECT_BYTES
+      ? this.#parts.subarray(this.#partsLength, this.#partsLength + left)
+      : null;
   }
 
   /** Takes the next `end` bytes of the connection. May change them. */
@@ -156,7 +168,8 @@ export class FrameReader {
       this.#handlers.message(bytes.subarray(from, to));
     } else if (from < to || isComplete) {
       this.#reserve(this.#partsLength + length - done, first >= FINAL);
-      this.#partsLength += bytes.copy(this.#parts, this.#partsLength, from, to);
+      const isInPlace = length > MIN_DIRECT_BYTES && bytes.buffer === this.#parts.buffer;
+      this.#partsLength += isInPlace ? to - from : bytes.copy(this.#parts, this.#partsLength, from, to);
       if (isComplete && first >= FINAL) this.#endMessage();
     }
     return to;
@@ -166,7 +179,7 @@ export class FrameReader {
   #reserve(needed: number, isAll: boolean): void {
     if (needed + (this.#isPooled ? 1 : 0) <= this.#parts.length) return;
     const bytes = isAll ? needed : Math.min(2 * needed, this.#maxMessageBytes);
-    const isPooled = bytes < MAX_POOLED_BYTES;
+    const isPooled = bytes < (this.#isMasked ? MAX_POOLED_BYTES : MAX_POOLED_REPLY_BYTES);
     const parts = isPooled ? pool.take(bytes + 1) : Buffer.allocUnsafeSlow(bytes);
     this.#parts.copy(parts, 0, 0, this.#partsLength);
     this.#release();
