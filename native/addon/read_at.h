@@ -14,6 +14,7 @@
 #include "addon/addon_task.h"
 #include "addon/addon_values.h"
 #include "base/aligned_buffer.h"
+#include "io/descriptor.h"
 
 namespace scriptorium::addon {
 
@@ -28,11 +29,13 @@ struct FileRead {
   void Run() {
     constexpr size_t kAlignment = 4096, kBounceBytes = (1 << 20) + kAlignment;
     thread_local AlignedBuffer bounce(kBounceBytes, kAlignment);
+    // Bodies lie at any offset of a segment, so the smaller the unit, the less is read around them.
+    const size_t unit = std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment);
     for (std::span<uint8_t> rest = into; !rest.empty(); rest = into.subspan(static_cast<size_t>(result))) {
       const uint64_t at = position + static_cast<uint64_t>(result);
-      const size_t skipped = at % kAlignment;
-      const bool is_aligned = (at | rest.size() | reinterpret_cast<uintptr_t>(rest.data())) % kAlignment == 0;
-      const size_t wanted = std::min<size_t>(RoundUp(skipped + rest.size(), kAlignment), kBounceBytes);
+      const size_t skipped = at % unit;
+      const bool is_aligned = (at | rest.size() | reinterpret_cast<uintptr_t>(rest.data())) % unit == 0;
+      const size_t wanted = std::min<size_t>(RoundUp(skipped + rest.size(), unit), kBounceBytes);
       const ssize_t got =
           ::pread(descriptor, is_aligned ? rest.data() : bounce.data(), wanted, static_cast<off_t>(at - skipped));
       if (got < 0 && errno == EINTR) continue;

@@ -6,7 +6,9 @@
 
 #include <sys/types.h>
 
+#include <cstdint>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -58,6 +60,9 @@ class Descriptor {
 
 // Calls openat(2). If no file descriptor is free, uses one from the reserve. On failure, returns -1 and sets errno.
 Descriptor OpenDescriptor(int directory, const std::string& path, int flags, mode_t mode = 0);
+
+// Returns the alignment in bytes that direct I/O needs: 0 if direct I/O is impossible, nothing if it is unknown.
+std::optional<uint32_t> DirectAlignment(int descriptor);
 
 }  // namespace scriptorium
 

@@ -60,17 +60,6 @@ std::string FileSystemOf(const std::string& path) {
 
 bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" || file_system == "ramfs"; }
 
-// Returns the alignment in bytes that direct I/O needs: 0 if direct I/O is impossible, nothing if it is unknown.
-std::optional<uint32_t> DirectAlignment(int descriptor) {
-  constexpr unsigned kDirectAlignmentMask = 0x2000;  // STATX_DIOALIGN, a name that old C headers lack.
-  std::array<uint8_t, 256> answer{};
-  if (syscall(SYS_statx, descriptor, "", AT_EMPTY_PATH, kDirectAlignmentMask, answer.data()) != 0) return std::nullopt;
-  if ((Load<uint32_t>(answer.data()) & kDirectAlignmentMask) == 0) return std::nullopt;
-  const auto memory = Load<uint32_t>(answer.data() + 0x98);
-  const auto offset = Load<uint32_t>(answer.data() + 0x9c);
-  return offset == 0 ? 0 : std::max(memory, offset);
-}
-
 // ext4 with `inline_data` keeps a tiny file in its inode, and denies direct I/O for that file alone. Then an empty file
 // is asked instead, which has no name and so needs no removal.
 std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
@@ -152,6 +141,16 @@ std::string WarnAbout(const Mount& mount) {
 }
 
 }  // namespace
+
+std::optional<uint32_t> DirectAlignment(int descriptor) {
+  constexpr unsigned kDirectAlignmentMask = 0x2000;  // STATX_DIOALIGN, a name that old C headers lack.
+  std::array<uint8_t, 256> answer{};
+  if (syscall(SYS_statx, descriptor, "", AT_EMPTY_PATH, kDirectAlignmentMask, answer.data()) != 0) return std::nullopt;
+  if ((Load<uint32_t>(answer.data()) & kDirectAlignmentMask) == 0) return std::nullopt;
+  const auto memory = Load<uint32_t>(answer.data() + 0x98);
+  const auto offset = Load<uint32_t>(answer.data() + 0x9c);
+  return offset == 0 ? 0 : std::max(memory, offset);
+}
 
 Result<Volume> DescribeVolume(const std::string& directory) {
   Volume volume;
