@@ -7,6 +7,8 @@ const REMEMBERED_PACKS = 64;
 export class CommitTally {
   bytes = 0;
   commandBytes = 0;
+  /** What rebuilding the state would read, which leaves out bodies and plans. */
+  replayBytes = 0;
   /** No later entry has changed the state. */
   lastChange: Index;
   /** The last entry with a part of a body; null if there was none. */
@@ -30,6 +32,7 @@ export class CommitTally {
   count(batch: Batch): void {
     const { kind, bytes } = batch;
     this.bytes += bytes.length;
+    if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
     // A no-op closes the open pack, if there is one.
     if (kind !== 'synthetic' && kind !== 'configuration') this.lastChange = lastIndex(batch);

@@ -72,7 +72,7 @@ export class SnapshotScheduler {
   }
 
   async #poll(): Promise<void> {
-    const { core, committedBytes } = this.#worker.driver;
+    const { core, committedBytes, tally } = this.#worker.driver;
     const isBusy = committedBytes - this.#polledAt >= FOLLOWING_BYTES;
     this.#polledAt = committedBytes;
     const { failures, logBytes: bound } = this.#snapshots.status;
@@ -86,7 +86,7 @@ export class SnapshotScheduler {
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
     const isRebuilt = this.#worker.host.copy === null;
     // Under a heavy load, the first one comes while it is still cheap to rebuild the state, and tells how large that is.
-    const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && logBytes >= PART * bound;
+    const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= PART * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
     const isSmall = isRebuilt && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
