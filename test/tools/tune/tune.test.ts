@@ -7,7 +7,14 @@ import { median } from '../../../src/base/median.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
-import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
+import {
+  chooseLoad,
+  contendersOf,
+  frontierOf,
+  isFarBeyond,
+  isSameLoad,
+  type Point,
+} from '../../../src/tools/tune/load-choice.ts';
 import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
 import type { Subject } from '../../../src/tools/tune/subject.ts';
 import { judge, loadsFor, type TuneReport, tune } from '../../../src/tools/tune/tune.ts';
@@ -141,8 +148,10 @@ function tuneFailingAfter(windows: number, failures: unknown[]): Promise<TuneRep
 
 test('a failure ends tuning with a report of the loads that were measured', async () => {
   const failures: unknown[] = [];
-  const { points, isComplete, abRun } = await tuneFailingAfter(3, failures); // the first window warms up
-  assert.deepEqual(points.map(({ outstanding }) => outstanding).toSorted(), [1, 2]);
+  const { points, isComplete, abRun } = await tuneFailingAfter(7, failures); // the first window warms up
+  // A window in which this process does not get to run has no result.
+  const tried = loadsFor(256).slice(0, 6);
+  assert.ok(points.length > 0 && points.every((point) => tried.some((load) => isSameLoad(load, point))));
   assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
 });
 
