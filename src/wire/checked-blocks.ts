@@ -1,7 +1,7 @@
 /** Adds up the blocks of an object, and checks that those of a snapshot are the ones that its manifest describes. */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../base/errors.ts';
-import { encodePieces } from './blob.ts';
+import { encodePieces, type Piece } from './blob.ts';
 import { isSameContent, MAX_BLOCKS, sha256, type Totals } from './objects.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
@@ -67,4 +67,27 @@ export async function* checkedBlocks(
   }
   if (isSameContent(sums.totals, expected)) return;
   throw new ScriptoriumError('BAD_SNAPSHOT', `${source} has other blocks than its manifest describes`);
+}
+
+export class WrongHash extends ScriptoriumError {
+  constructor() {
+    super('CORRUPT', 'a copy of an object does not match its hash; a retry reads another');
+  }
+}
+
+/**
+ * Like `checkedBlocks`, for the pieces of a stored object, which must end where blocks do. Their checksums show damage, but only the hash shows
+ * that they are this object. Throws CORRUPT in place of the last piece, so nobody takes wrong bytes for complete.
+ */
+export async function* checkedPieces(expected: Totals, pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {
+  const sums = new BlockSums();
+  let left = expected.bytes;
+  for await (const piece of pieces) {
+    const data = piece.data.subarray(0, left);
+    for (let at = 0; at < data.length; at += SNAPSHOT_BLOCK_BYTES)
+      sums.add(data.subarray(at, at + SNAPSHOT_BLOCK_BYTES));
+    left -= data.length;
+    if (left === 0 && !isSameContent(sums.totals, expected)) throw new WrongHash();
+    yield piece;
+  }
 }

@@ -1,7 +1,7 @@
 /** The files of blobs: their bytes, what damage does to them, and packs that lie in kept segments. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { constants, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { join } from 'node:path';
@@ -138,17 +138,19 @@ test('a segment goes when its packs have files of their own, and such a pack sti
   assert.deepEqual(await read(await open(), 60, 0, 9), BODIES);
 });
 
-test('a segment whose index is lost stays until nothing is known to be missing', async () => {
-  const { files, open } = await stored();
-  await addRun(files, 5, 0);
-  writeFileSync(files.folder.pathOf('0000000000000005.index'), 'rot');
-  const { kept } = await open();
-  await kept.sweep();
-  assert.ok(existsSync(kept.pathsOf(5)[1]));
-  kept.forgetUnknown();
-  await kept.sweep();
-  assert.ok(!existsSync(kept.pathsOf(5)[1]));
-});
+for (const loss of ['damaged', 'gone'])
+  test(`a segment whose index is ${loss} stays until nothing is known to be missing`, async () => {
+    const { files, open } = await stored();
+    await addRun(files, 5, 0);
+    renameSync(...files.kept.pathsOf(5));
+    if (loss === 'damaged') writeFileSync(files.folder.pathOf('0000000000000005.index'), 'rot');
+    const { kept } = await open();
+    await kept.sweep();
+    assert.ok(existsSync(kept.pathsOf(5)[1]));
+    kept.forgetUnknown();
+    await kept.sweep();
+    assert.ok(!existsSync(kept.pathsOf(5)[1]));
+  });
 
 for (const sectorBytes of [16 * 1024, 2 ** 30])
   test(`a pack is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
@@ -200,4 +202,10 @@ test('a segment that only stays because its index was damaged is not compacted',
   await files.remove(60);
   await files.kept.sweep();
   assert.deepEqual(files.kept.victims(), []);
+});
+
+test('a directory with the packs of an earlier build is refused, and not taken for one without any', async () => {
+  const { files, open } = await stored();
+  mkdirSync(join(files.folder.directory, 'packs'));
+  await assert.rejects(open(), { code: 'UNSUPPORTED_FORMAT' });
 });

@@ -91,8 +91,7 @@ export interface LinksStatus {
     readonly state: WantedState;
     readonly failure: string | null;
   }[];
-  /** Absent in the status of a server of protocol 18. */
-  readonly olderWorkers?: readonly OlderWorker[];
+  readonly olderWorkers: readonly OlderWorker[];
   /** Number of open links that peers and clients dialled. */
   readonly accepted: number;
   /** Number of failed handshakes, both on dialled and on accepted links. */

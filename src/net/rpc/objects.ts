@@ -6,8 +6,9 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import { majority, quorumsOf, votersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
+import type { Piece } from '../../wire/blob.ts';
 import type { ListedObject } from '../../wire/blob-protocol.ts';
-import { BlockSums, type Blocks, encodeObject } from '../../wire/checked-blocks.ts';
+import { BlockSums, type Blocks, checkedPieces, encodeObject, WrongHash } from '../../wire/checked-blocks.ts';
 import {
   type Descriptor,
   idOf,
@@ -56,7 +57,7 @@ export function writeObject(
 }
 
 /**
- * Yields the blocks of an object in order, each after it was checked. Throws RANGE_GONE if no scribe has it, CORRUPT if no
+ * Yields the blocks of an object in order; the last one only if all match its hash. Throws RANGE_GONE if no scribe has it, CORRUPT if no
  * copy is good, or a scribe's error.
  */
 export async function* readObject(
@@ -89,10 +90,11 @@ export function loadObject(
   signal?: AbortSignal,
 ): Promise<{ meta: Uint8Array; bytes: Uint8Array }> {
   return withPeers(access, scribes, signal, async (links) => {
-    const { meta, bytes } = await describeObject(links, id);
+    const descriptor = await describeObject(links, id);
+    const { meta, bytes } = descriptor;
     if (bytes > maxBytes) throw tooLarge('an object', bytes, maxBytes);
     const blocks: Uint8Array[] = [];
-    for await (const block of blocksOf(links, id, { bytes })) blocks.push(block);
+    for await (const block of blocksOf(links, id, descriptor)) blocks.push(block);
     return { meta, bytes: Buffer.concat(blocks) };
   });
 }
@@ -166,14 +168,38 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
   return descriptor;
 }
 
-/** Yields the checked blocks of an object in order, each in memory of its own. Throws as `readPiece` does. */
+/** For objects that have not matched their hash: the source from which alone the next read takes them. */
+const suspects = new Map<ObjectId, number>();
+
+/** Throws as `readPiece` and `checkedPieces` do. A wrong hash does not tell whose copy is wrong, so the next calls try each in turn. */
+export async function* piecesOfObject(
+  sources: readonly BlobSource[],
+  id: ObjectId,
+  totals: Totals,
+): AsyncGenerator<Piece, void> {
+  const turn = suspects.get(id) ?? sources.length;
+  const alone = sources[turn];
+  suspects.delete(id);
+  try {
+    yield* checkedPieces(
+      totals,
+      readBlob(alone ? [alone] : sources, id, totals.bytes, { stepBytes: SNAPSHOT_BLOCK_BYTES }),
+    );
+  } catch (cause) {
+    if (alone === undefined && !(cause instanceof WrongHash)) throw cause;
+    suspects.set(id, alone === undefined ? 0 : turn + 1);
+    throw new WrongHash(); // what one scribe lacks is not gone
+  }
+}
+
+/** Yields the blocks of an object in order, each in memory of its own. Throws as `piecesOfObject` does. */
 export async function* blocksOf(
   sources: readonly BlobSource[],
   id: ObjectId,
-  { bytes }: Pick<Totals, 'bytes'>,
+  totals: Totals,
 ): AsyncGenerator<Uint8Array, void> {
-  let left = bytes;
-  for await (const { data } of readBlob(sources, id, bytes, { stepBytes: SNAPSHOT_BLOCK_BYTES })) {
+  let left = totals.bytes;
+  for await (const { data } of piecesOfObject(sources, id, totals)) {
     yield data.subarray(0, left);
     left -= SNAPSHOT_BLOCK_BYTES;
   }

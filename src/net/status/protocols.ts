@@ -23,7 +23,7 @@ export function whoIsBehind(
   });
   const workers = new Map<string, string>();
   for (const links of [...scribes.map((scribe) => scribe.links), leader])
-    for (const { workerId, protocol: spoken, absentMillis } of links.olderWorkers ?? []) {
+    for (const { workerId, protocol: spoken, absentMillis } of links.olderWorkers) {
       if (spoken >= protocol) continue;
       const forgotten = `it is forgotten in ${Math.ceil((REMEMBERED_MILLIS - (absentMillis ?? 0)) / 1000)} s`;
       const what = absentMillis === null ? `speaks ${spoken}` : `spoke ${spoken} and is absent (${forgotten})`;

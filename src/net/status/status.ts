@@ -46,6 +46,8 @@ export interface PacksStatus {
   readonly repaired: number;
   /** True if the last pack was refused for lack of space, and none was deleted since. */
   readonly isFull: boolean;
+  /** Why segments with bodies cannot be kept or compacted; null if they can. */
+  readonly compactionError: string | null;
   /** Why the last attempt to fetch or repair has failed; null if it has not. */
   readonly lastError: string | null;
 }

@@ -194,8 +194,8 @@ export interface StoredHistory {
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
   packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
-  /** The bytes of a pack that is not open. */
-  pack(id: number): Promise<readonly Uint8Array[]>;
+  /** Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. */
+  packReader(): Promise<(id: number) => Promise<readonly Uint8Array[]>>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
   archivedIndex(): Promise<Index>;
   /** Lets the scribes drop what the archive at `url` has. Waits for nobody: a scribe that misses it keeps more until the next call. */

@@ -5,10 +5,10 @@ import { type Batch, type EntryId, type Index, lastIndex } from '../../core/type
 import { readBlob } from '../../net/rpc/blobs.ts';
 import { readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
+import { findPacks, keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
-import type { PackCatalog } from '../../wire/pack.ts';
+import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import { whyDistrusted } from './code/bundles.ts';
@@ -83,17 +83,16 @@ export class HistoryOnScribes implements StoredHistory {
     return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
   }
 
-  async pack(id: number): Promise<readonly Uint8Array[]> {
+  async packReader(): Promise<(id: number) => Promise<readonly Uint8Array[]>> {
     const { answers } = await this.#listPacks();
-    const size = Math.max(0, ...answers.map(({ packs }) => packs.find((pack) => pack.id === id)?.size ?? 0));
-    if (size === 0)
-      throw new ScriptoriumError(
-        answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE',
-        `no scribe that answers has pack ${id}`,
-      );
-    const parts: Uint8Array[] = [];
-    for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
-    return parts;
+    const sizes = new Map(findPacks(answers, NO_CATALOG).found.map(({ id, size }) => [id, size]));
+    const absence = answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE';
+    return async (id) => {
+      const [size = 0, parts] = [sizes.get(id), [] as Uint8Array[]];
+      if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has pack ${id}`);
+      for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
+      return parts;
+    };
   }
 
   /** `enough` scribes include one of each quorum. So one of them has the end of each pack, once a quorum has seen all bodies. */

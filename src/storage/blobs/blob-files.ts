@@ -3,6 +3,7 @@
  * bodies, whose blocks lie in kept segments, from where its own file ends. Such a copy grows with the log, and lacks what this
  * scribe's log has skipped. No byte leaves here unchecked.
  */
+import { readdir } from 'node:fs/promises';
 import { allEnded, Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import {
@@ -23,8 +24,10 @@ import {
   toggleSalt,
 } from '../../wire/blob.ts';
 import type { ListedPack } from '../../wire/blob-protocol.ts';
+import { checkedPieces } from '../../wire/checked-blocks.ts';
+import type { Totals } from '../../wire/objects.ts';
 import { deadBy, MAX_PACK_BYTES, NO_CATALOG, PACK_CATALOG, type PackCatalog } from '../../wire/pack.ts';
-import { cannotRead, codeOf } from '../file-errors.ts';
+import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
 import { BlobFolder, FRAMING_BYTES } from './folder.ts';
 import { KeptSegments, type Run } from './kept-segments.ts';
 import { type OpenFile, OpenFiles } from './open-files.ts';
@@ -195,8 +198,8 @@ export class BlobFiles {
     }
   }
 
-  /** Reads every byte of a copy, and calls `read` after each piece. Rejects as `read` does. */
-  async verify(id: BlobId, read: (bytes: number) => unknown = () => {}): Promise<void> {
+  /** Reads every byte of a copy, and calls `read` after each piece. An object must add up to `totals`. Rejects as `read` does. */
+  async verify(id: BlobId, read: (bytes: number) => unknown = () => {}, totals?: Totals): Promise<void> {
     const path = this.#pathOf(id);
     await this.#open.close(path);
     await this.#notingDamage(id, async ({ ownBlocks }) => {
@@ -204,7 +207,11 @@ export class BlobFiles {
       if (ownBlocks > 0 && Buffer.compare(await this.#open.use([path], trailer), this.folder.framed()) !== 0)
         throw new ScriptoriumError('CORRUPT', 'its trailer is wrong');
     });
-    for await (const { data } of this.pieces(id)) await read(data.length);
+    const readAll = async (pieces: Pieces): Promise<void> => {
+      for await (const { data } of pieces) await read(data.length);
+    };
+    if (totals === undefined) await readAll(this.pieces(id));
+    else await this.#notingDamage(id, () => readAll(checkedPieces(totals, this.pieces(id))));
   }
 
   /** Notes the catalog, and deletes the packs that are dead by it. On a full disk it deletes first. */
@@ -243,8 +250,14 @@ export class BlobFiles {
         Number.isInteger(blocks) && (typeof id === 'string' || (blocks > 0 && blocks <= blocksIn(MAX_PACK_BYTES)));
       this.#copies.set(id, Object.assign(new Copy(isSound ? blocks : 0), { isDamaged: !isSound }));
     }
+    const beside = (await unlessAbsent(readdir(this.folder.directory))) ?? [];
+    if (beside.includes('packs'))
+      throw new ScriptoriumError(
+        'UNSUPPORTED_FORMAT',
+        `an earlier build has written ${this.folder.directory}/packs; start that build on it`,
+      );
     const isDead = deadBy(this.catalog);
-    await this.kept.load(names, (run) => !isDead(run.pack) && this.#takes(run));
+    await this.kept.load([...names, ...beside], (run) => !isDead(run.pack) && this.#takes(run));
   }
 
   #takes(run: Run): boolean {

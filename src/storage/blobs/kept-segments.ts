@@ -27,16 +27,22 @@ interface Segment {
   isSaved: boolean;
   /** Size of its file; 0 while the journal has it. */
   keptBytes: number;
+  /** Of the runs, if they have not changed since they were counted. */
+  liveBlocks?: number | undefined;
 }
 
+const KEPT = /^kept-([\da-f]{16})\.log$/;
 const digitsOf = (segment: number): string => segment.toString(16).padStart(16, '0');
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
-const excessOf = ({ runs, keptBytes }: Segment): number =>
-  keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * runs.reduce((sum, { blocks }) => sum + blocks, 0);
+
+function excessOf(segment: Segment): number {
+  segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
+  return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;
+}
 
 export class KeptSegments {
-  /** Those whose index is damaged. */
+  /** Those whose index is damaged or gone. */
   readonly #unknown = new Set<number>();
   /** Whether there may be files that no run knows of: after a crash, or if the journal has just replaced one that was deleted. */
   #hasStrays = true;
@@ -70,6 +76,8 @@ export class KeptSegments {
       if (runs === null) this.#unknown.add(segment);
       else this.#segments.set(segment, { runs: runs.filter(takes), isSaved: true, keptBytes: 0 });
     }
+    for (const segment of numbersIn(names, KEPT))
+      if (!this.#segments.has(segment) && (await this.#keptBytesOf(segment)) > 0) this.#unknown.add(segment);
   }
 
   /** Keeps the journal from reusing a segment that it has not given up yet. `add` may follow until the next `sweep`. */
@@ -87,13 +95,13 @@ export class KeptSegments {
       this.#segments.get(stale.segment)!.isSaved = false;
     }
     if (!this.#segments.has(run.segment)) this.#segments.set(run.segment, { runs: [], keptBytes: 0, isSaved: false });
-    this.#segments.get(run.segment)!.runs.push(run);
+    Object.assign(this.#segments.get(run.segment)!, { liveBlocks: undefined }).runs.push(run);
   }
 
   drop(runs: readonly Run[]): void {
     const dropped = new Set(runs);
     for (const segment of new Set(runs.map((run) => this.#segments.get(run.segment)!)))
-      segment.runs = segment.runs.filter((run) => !dropped.has(run));
+      [segment.runs, segment.liveBlocks] = [segment.runs.filter((run) => !dropped.has(run)), undefined];
   }
 
   /** From now on, the runs so far outlast a crash without the log. */
@@ -106,7 +114,7 @@ export class KeptSegments {
     }
   }
 
-  /** A segment whose index is damaged stays until this is called, which says that no pack is missing. */
+  /** A segment without an index stays until this is called, which says that no pack is missing. */
   forgetUnknown(): void {
     this.#hasStrays ||= this.#unknown.size > 0;
     this.#unknown.clear();
@@ -114,21 +122,24 @@ export class KeptSegments {
 
   /** Deletes the segments that have no run, or leaves them to the journal again. */
   async sweep(): Promise<void> {
-    const found = numbersIn(this.#hasStrays ? await readdir(this.#folder.directory) : [], /^kept-([\da-f]{16})\.log$/);
+    const found = numbersIn(this.#hasStrays ? await readdir(this.#folder.directory) : [], KEPT);
     this.#hasStrays = false;
     for (const number of new Set([...found, ...this.#segments.keys()])) {
       const segment = this.#segments.get(number);
-      if (segment !== undefined && segment.runs.length > 0)
-        segment.keptBytes ||= (await unlessAbsent(stat(this.pathsOf(number)[1])))?.size ?? 0;
+      if (segment !== undefined && segment.runs.length > 0) segment.keptBytes ||= await this.#keptBytesOf(number);
       else if (!this.#unknown.has(number)) {
         const [path, kept] = this.pathsOf(number);
         this.#hasStrays = true;
         this.#segments.delete(number);
         await this.#open.close(path);
-        await this.#folder.remove(`${digitsOf(number)}.index`);
         await rm(kept, { force: true });
+        await this.#folder.remove(`${digitsOf(number)}.index`);
       }
     }
+  }
+
+  async #keptBytesOf(segment: number): Promise<number> {
+    return (await unlessAbsent(stat(this.pathsOf(segment)[1])))?.size ?? 0;
   }
 
   /** Compaction policy: for each segment that should go, as of the last `sweep`, the packs in it. The most wasteful comes first. */

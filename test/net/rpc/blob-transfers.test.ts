@@ -5,7 +5,7 @@ import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import type { ScribeMember } from '../../../src/core/types.ts';
 import { writeBlob } from '../../../src/net/rpc/blobs.ts';
 import { blocksOf, checkAbsence, describeObject, listObjects, storageOf } from '../../../src/net/rpc/objects.ts';
-import { encodePiece, encodePieces, partOf, pieceIn } from '../../../src/wire/blob.ts';
+import { encodePiece, encodePieces, partOf, pieceIn, summed } from '../../../src/wire/blob.ts';
 import type { BlobAnswer, BlobCall } from '../../../src/wire/blob-protocol.ts';
 import { type Descriptor, idOf } from '../../../src/wire/objects.ts';
 import { blocksNamed, collect, sumsOf } from '../../storage/objects.ts';
@@ -110,6 +110,16 @@ describe('reading an object', () => {
     const misdescribing: Fault = ({ kind }) => (kind === 'describeObject' ? Promise.resolve(other) : undefined);
     for (const fault of [lying((block) => block === 7), misdescribing])
       await assert.rejects(read([scribe(fault), scribe(refusing('RANGE_GONE'))]), { code: 'CORRUPT' });
+  });
+
+  test('never ends with other bytes whose checksums match, and finds the right copy in a few attempts', async () => {
+    const forging: Fault = (call) =>
+      call.kind === 'readBlob'
+        ? Promise.resolve({ kind: 'blobPiece', piece: encodePiece(summed(pieceIn(pieceAt(call)).data.fill(0, 0, 1))) })
+        : undefined;
+    const scribes = [scribe(forging), scribe(refusing('RANGE_GONE')), scribe()];
+    for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(read(scribes), { code: 'CORRUPT' });
+    assert.deepEqual(await read(scribes), BLOCKS);
   });
 
   test('says that there is none only if every scribe says so', async () => {

@@ -17,8 +17,9 @@ import {
 } from '../../../src/net/rpc/snapshots.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
+import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { encodePieces } from '../../../src/wire/blob.ts';
+import { encodePieces, piecesOf } from '../../../src/wire/blob.ts';
 import { descriptorOf, idOf } from '../../../src/wire/objects.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../src/wire/snapshot.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
@@ -102,6 +103,18 @@ describe('objects on scribes', { concurrency: true }, () => {
     await restart(ALL, (directory, number) => damage(directory, parts[number]!));
     await until('the repairs', () => nodes.every((node) => node.status().objects.repaired === 1) || undefined);
     for (const address of addresses) assert.deepEqual(await collect(readSnapshot(access, [address], snapshot)), BLOCKS);
+  });
+
+  test('S09: a copy with other bytes and matching checksums is found by its hash, and replaced', async (context) => {
+    const { rig, access, addresses, nodes, storeProven, whole } = await startScribes(context);
+    const snapshot = await storeProven(50);
+    await whole(50);
+    await nodes[0]!.stop();
+    const files = await BlobFiles.open(rig.pathOf('s0'), access.clusterId);
+    await files.store(idOf(descriptorOf(snapshot)), piecesOf(Buffer.alloc(snapshot.bytes, 'other')));
+    await rig.startScribe(0);
+    await until('the repair', () => nodes[0]!.status().objects.repaired === 1 || undefined);
+    assert.deepEqual(await collect(readSnapshot(access, addresses.slice(0, 1), snapshot)), BLOCKS);
   });
 
   test('S09: a scribe mends a damaged label while it runs', async (context) => {

@@ -50,6 +50,7 @@ const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStat
     line: id === 'b' ? line : SOUND,
   })),
   wanted,
+  olderWorkers: [],
   accepted: 1,
   refusals: 0,
   violations: 0,
@@ -117,7 +118,17 @@ const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes']
     delaysMicros: [0, 1, 2].map(() => (scribeId === 'b' ? delayOfB : 1000)),
   }));
 const packs = (changes: object) => ({
-  packs: { held: 3, bytes: 9, missing: 0, damaged: 0, repaired: 0, isFull: false, lastError: null, ...changes },
+  packs: {
+    held: 3,
+    bytes: 9,
+    missing: 0,
+    damaged: 0,
+    repaired: 0,
+    isFull: false,
+    compactionError: null,
+    lastError: null,
+    ...changes,
+  },
 });
 const objects = (given: Partial<ScribeStatus['objects']>) => ({ objects: { ...scribe('b').objects, ...given } });
 const SNAPSHOT = { id: 'ab'.repeat(32), kind: 'snapshot', index: 4, blocks: 1 } as const;
@@ -443,6 +454,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /bundle ababab/,
   ],
   ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
+  ['a failing compaction', { b: packs({ compactionError: 'EIO' }) }, 'failing-compaction', 'scribe b', /cannot keep/],
   ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
   ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [

@@ -118,9 +118,13 @@ export class BulkScanner {
     this.scanned = Math.max(this.scanned, index);
   }
 
-  async sweep(): Promise<void> {
-    await this.#turn.run(1, () => this.#options.files.kept.sweep());
-    if (this.#isSaveDue) await this.keep().catch(() => {});
+  sweep(): Promise<void> {
+    return this.#turn.run(1, () => this.#options.files.kept.sweep());
+  }
+
+  /** Repeats a `keep` that has failed. */
+  async keepIfDue(): Promise<void> {
+    if (this.#isSaveDue) await this.keep();
   }
 
   /** Resolves when the work so far has ended. */

@@ -6,14 +6,14 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
-import { describeObject, listObjects } from '../../../net/rpc/objects.ts';
+import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
 import { type FoundPack, findPacks, listPacks, newestCatalog, type PackList } from '../../../net/rpc/packs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
-import { BLOB_BLOCK_BYTES, type BlobId, type Piece } from '../../../wire/blob.ts';
+import { BLOB_BLOCK_BYTES, type BlobId } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import type { ObjectId, Proof } from '../../../wire/objects.ts';
 import type { PackAssembler } from './assembler.ts';
@@ -147,7 +147,10 @@ export class BlobRepair {
     const damaged = labels.find(id);
     const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
     const { kind, bytes } = descriptor;
-    const pieces = this.#read(holders, id, bytes, () => covers > options.tail());
+    const pieces = this.rounds.throttled(
+      piecesOfObject(this.#withOwn(id, holders), id, descriptor),
+      () => covers > options.tail(),
+    );
     await objects.store(kind, pieces, () => ({ descriptor, proof }), { bytes, covers });
     if (damaged !== undefined) this.repaired.objects++;
     options.log.info(
@@ -204,27 +207,18 @@ export class BlobRepair {
     const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
     if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of pack ${id} is cut short`);
     let isWhole = true;
-    await packs.store(
-      id,
-      bytes,
-      this.#read(sources, id, bytes, options.isJoining, isDamaged ? undefined : () => (isWhole = false)),
-    );
+    const onLost = isDamaged ? undefined : () => (isWhole = false);
+    const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost });
+    await packs.store(id, bytes, this.rounds.throttled(pieces, options.isJoining));
     if (!isWhole) await files.verify(id); // notes the damage
     if (!isDamaged) return;
     this.repaired.packs++;
     options.log.info({ id }, 'a damaged pack was repaired from the other scribes');
   }
 
-  async *#read(
-    peers: readonly BlobSource[],
-    id: BlobId,
-    size: number,
-    isUrgent: () => boolean,
-    onLost?: () => void,
-  ): AsyncGenerator<Piece, void> {
+  #withOwn(id: BlobId, peers: readonly BlobSource[]): readonly BlobSource[] {
     const { files } = this.#store;
-    const sources = files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
-    yield* this.rounds.throttled(readBlob(sources, id, size, { onLost }), isUrgent);
+    return files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
   }
 
   /** Begins with the objects, and then at another pack each time, so that a scribe which is often restarted still reads them all. */
@@ -235,11 +229,10 @@ export class BlobRepair {
     const packs = files.packs.filter(({ lastIndex }) => lastIndex <= logStart);
     const first = systemClock.wallMillis() % Math.max(1, packs.length);
     const since = systemClock.now();
+    const throttle = (bytes: number) => this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI);
     for (const { id } of [...labels.all, ...packs.slice(first), ...packs.slice(0, first)]) {
       // Damage is reported through `onDamage`.
-      await files
-        .verify(id, (bytes) => this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI))
-        .catch(() => {});
+      await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(() => {});
       if (this.rounds.signal.aborted) return;
     }
     await files.folder.scrub(this.rounds.signal).catch(() => {}); // one copy will do until the next pass

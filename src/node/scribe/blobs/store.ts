@@ -18,6 +18,7 @@ import { RangeReads } from './range-reads.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
 import { TicketKeys } from './ticket-keys.ts';
 
+/** The journal gives a segment up on a thread of its own, and tells nobody. */
 const COMPACTION_MILLIS = 1000;
 /** So that a status stays small. */
 const MAX_LISTED = 16;
@@ -45,6 +46,7 @@ export class BlobStore {
   readonly repair: BlobRepair;
   readonly #compaction: PeriodicTask;
   #compacting: Promise<void> = Promise.resolve();
+  #compactionError: string | null = null;
 
   constructor(options: BlobStoreOptions) {
     const { labels, journal, log } = options;
@@ -68,7 +70,7 @@ export class BlobStore {
     });
     this.reads = new RangeReads(files, this.scanner);
     this.repair = new BlobRepair(this);
-    this.#compaction = new PeriodicTask(COMPACTION_MILLIS, () => (this.#compacting = this.#compact()), warnIn(log));
+    this.#compaction = new PeriodicTask(COMPACTION_MILLIS, () => (this.#compacting = this.#tidy()), warnIn(log));
     files.onDamage = (id, why) => {
       log.error({ id, why }, 'a blob is damaged on this disk; it is asked of the other scribes');
       options.damaged();
@@ -111,6 +113,7 @@ export class BlobStore {
         damaged: packs.filter(({ id }) => files.find(id)!.isDamaged).length,
         repaired: repair.repaired.packs,
         isFull: this.packs.isFull,
+        compactionError: this.#compactionError,
         lastError,
       },
     };
@@ -128,6 +131,16 @@ export class BlobStore {
     await Promise.allSettled([this.packs.stop(), this.#compacting, this.scanner.settled(), ...this.objects.arriving]);
     await this.labels.settled();
     await this.files.close();
+  }
+
+  /** Each step is tried even if the other fails, for which it may make room. */
+  async #tidy(): Promise<void> {
+    const errors: string[] = [];
+    for (const step of [() => this.scanner.keepIfDue(), () => this.#compact()])
+      await step().catch((error: Error) => errors.push(error.message));
+    if (errors.length > 0 && this.#compactionError === null)
+      this.options.log.warn({ errors }, 'segments could not be kept or compacted; this is tried again');
+    this.#compactionError = errors[0] ?? null;
   }
 
   /** Gives the packs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */

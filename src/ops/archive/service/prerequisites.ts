@@ -86,10 +86,12 @@ export class Prerequisites {
   /** Every upload loop has ended when this settles, so that attempts do not pile up. */
   async #putPacks(ids: readonly number[]): Promise<void> {
     const { archive, scribes, signal } = this.#parts;
-    const left = ids.filter((id) => !this.#packs.has(id)).values();
+    const wanted = ids.filter((id) => !this.#packs.has(id));
+    if (wanted.length === 0) return;
+    const [left, read] = [wanted.values(), await scribes.packReader()];
     const loop = async (): Promise<void> => {
       for (const id of left) {
-        await archive.putPack(id, await scribes.pack(id), signal);
+        await archive.putPack(id, await read(id), signal);
         this.#packs.add(id);
       }
     };

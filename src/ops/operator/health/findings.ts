@@ -203,6 +203,11 @@ export const FINDINGS = {
     costs: 'until then, the cluster survives fewer further failures',
     remedy: 'wait, or mend what is named; `members replace` does not wait',
   },
+  'failing-compaction': {
+    severity: 'warning',
+    costs: 'its disk does not get back the space of old log and of deleted records',
+    remedy: 'mend what the error names; the scribe tries again each second',
+  },
   'missing-pack': {
     severity: 'warning',
     costs: 'old records of named logs are on fewer disks than they should be',

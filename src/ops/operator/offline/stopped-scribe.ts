@@ -12,7 +12,7 @@ import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
 import type { JournalIdentity, SublogState } from '../../../storage/journal-types.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { checkedBlocks, type SnapshotSource } from '../../../wire/checked-blocks.ts';
+import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { OfflineJournal } from './offline-journal.ts';
 
@@ -108,7 +108,7 @@ export class StoppedScribe {
 
   #blocks({ id, descriptor }: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
     const disks = [this, ...others].map((scribe) => ownDisk(scribe.directory, scribe.#objects.files));
-    return checkedBlocks(descriptor, this.directory, blocksOf(disks, id, descriptor));
+    return blocksOf(disks, id, descriptor);
   }
 }
 
