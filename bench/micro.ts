@@ -27,8 +27,8 @@ function fillStage(): void {
 
 function encode(): Uint8Array {
   for (let at = 0; at < COUNT; at += 1) writer.append(entry);
-  const { count, section: body } = writer.take();
-  return encodeBatch({ ...place, count, body }).bytes;
+  const { count, section } = writer.take();
+  return encodeBatch({ ...place, count, section }).bytes;
 }
 
 const batch = encode();

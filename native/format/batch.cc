@@ -23,18 +23,18 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   header.first_index = Load<uint64_t>(at + 24);
   header.timestamp_millis = Load<uint64_t>(at + 32);
   header.count = Load<uint32_t>(at + 40);
-  header.body_bytes = Load<uint32_t>(at + 44);
-  header.body_crc = Load<uint32_t>(at + 48);
+  header.content_bytes = Load<uint32_t>(at + 44);
+  header.content_crc = Load<uint32_t>(at + 48);
   if (header.count == 0) return Bad("no entries");
   if (header.first_index == 0) return Bad("indexes start at 1");
   if (header.sublog > kMaxInteger || header.term > kMaxInteger || header.first_index > kMaxInteger - header.count) {
     return Bad("sublog, term or index beyond 2^53");
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
-  // Each log entry takes at least 4 bytes, for its length. So the size of the batch body limits the number of entries.
-  // Only a no-op may stand for more, so that indexes can leap.
+  // Each log entry takes at least 4 bytes, for its length. So the size of the batch content limits the number of
+  // entries. Only a no-op may stand for more, so that indexes can leap.
   const uint32_t stored = header.kind == kNoop ? 1 : header.count;
-  if (header.body_bytes / 4 < stored) return Bad("more entries than its body can hold");
+  if (header.content_bytes / 4 < stored) return Bad("more entries than its content can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
   return header;
 }
@@ -79,8 +79,8 @@ Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes) {
   if (Load<uint32_t>(at) != kBatchMagic) return Bad("wrong magic");
   Result<BatchHeader> header = ReadFields(bytes);
   if (!header.ok()) return header;
-  header.value().body_crc = Crc32c(at + kBatchHeaderBytes, header.value().body_bytes);
-  Store<uint32_t>(at + 48, header.value().body_crc);
+  header.value().content_crc = Crc32c(at + kBatchHeaderBytes, header.value().content_bytes);
+  Store<uint32_t>(at + 48, header.value().content_crc);
   Store<uint32_t>(at + 52, Crc32c(at, 52));
   return header;
 }
@@ -96,8 +96,8 @@ void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
   Store<uint64_t>(at + 24, known.first_index);
   Store<uint64_t>(at + 32, kLostTime);
   Store<uint32_t>(at + 40, known.count);
-  Store<uint32_t>(at + 44, known.body_bytes);
-  Store<uint32_t>(at + 48, ~Crc32c(at + kBatchHeaderBytes, known.body_bytes));
+  Store<uint32_t>(at + 44, known.content_bytes);
+  Store<uint32_t>(at + 48, ~Crc32c(at + kBatchHeaderBytes, known.content_bytes));
   Store<uint32_t>(at + 52, Crc32c(at, 52));
 }
 
@@ -105,8 +105,8 @@ Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes) {
   Result<BatchHeader> header = ParseBatchHeader(bytes);
   if (!header.ok()) return header;
   if (header.value().bytes() != bytes.size()) return Bad("longer than its header says");
-  if (Crc32c(bytes.data() + kBatchHeaderBytes, header.value().body_bytes) != header.value().body_crc) {
-    return Bad("its body fails its checksum");
+  if (Crc32c(bytes.data() + kBatchHeaderBytes, header.value().content_bytes) != header.value().content_crc) {
+    return Bad("its content fails its checksum");
   }
   return header;
 }

@@ -43,21 +43,21 @@ struct BatchHeader {
   uint64_t first_index;
   uint64_t timestamp_millis;
   uint32_t count;
-  uint32_t body_bytes;
-  uint32_t body_crc;
+  uint32_t content_bytes;
+  uint32_t content_crc;
 
-  uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{body_bytes}; }
+  uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Checksum of the batch body as it is on disk now, even if the body is damaged.
-  uint32_t written_crc() const { return lost() ? ~body_crc : body_crc; }
-  std::optional<uint32_t> known_body_crc() const { return lost() ? std::nullopt : std::optional(body_crc); }
+  // Checksum of the batch content as it is on disk now, even if the content is damaged.
+  uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
+  std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }
 };
 
-// Checks the batch header, and that the whole batch fits in `bytes`. Does not check the batch body.
+// Checks the batch header, and that the whole batch fits in `bytes`. Does not check the batch content.
 Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes);
 
-// Checks that `bytes` holds exactly one valid batch. Also checks the checksum of the batch body.
+// Checks that `bytes` holds exactly one valid batch. Also checks the checksum of the batch content.
 Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes);
 
 // Adds the checksums to the batch at the start of `bytes`. The caller must have filled in all other header fields.

@@ -18,15 +18,15 @@ bool ParseBlockHeader(const uint8_t* bytes, BlockHeader* header) {
   header->nonce = Load<uint64_t>(bytes + 16);
   header->durable_through = Load<uint64_t>(bytes + 24);
   header->offset = Load<uint32_t>(bytes + 32);
-  header->body_bytes = Load<uint32_t>(bytes + 36);
+  header->content_bytes = Load<uint32_t>(bytes + 36);
   header->block_bytes = Load<uint32_t>(bytes + 40);
   header->record_count = Load<uint32_t>(bytes + 44);
-  header->body_crc = Load<uint32_t>(bytes + 48);
+  header->content_crc = Load<uint32_t>(bytes + 48);
   header->previous_crc = Load<uint32_t>(bytes + 52);
   header->same_sectors = Load<uint32_t>(bytes + 56);
   return header->block_bytes >= kSectorBytes && header->block_bytes <= kMaxBlockBytes &&
-         header->block_bytes % kSectorBytes == 0 && header->body_bytes <= header->block_bytes - kBlockHeaderBytes &&
-         header->record_count <= header->body_bytes / kRecordHeaderBytes;
+         header->block_bytes % kSectorBytes == 0 && header->content_bytes <= header->block_bytes - kBlockHeaderBytes &&
+         header->record_count <= header->content_bytes / kRecordHeaderBytes;
 }
 
 void EncodeBlockHeader(BlockHeader* header, uint8_t* to) {
@@ -38,10 +38,10 @@ void EncodeBlockHeader(BlockHeader* header, uint8_t* to) {
   Store<uint64_t>(to + 16, header->nonce);
   Store<uint64_t>(to + 24, header->durable_through);
   Store<uint32_t>(to + 32, header->offset);
-  Store<uint32_t>(to + 36, header->body_bytes);
+  Store<uint32_t>(to + 36, header->content_bytes);
   Store<uint32_t>(to + 40, header->block_bytes);
   Store<uint32_t>(to + 44, header->record_count);
-  Store<uint32_t>(to + 48, header->body_crc);
+  Store<uint32_t>(to + 48, header->content_crc);
   Store<uint32_t>(to + 52, header->previous_crc);
   Store<uint32_t>(to + 56, header->same_sectors);
   header->header_crc = Crc32c(to, 60);
@@ -50,7 +50,7 @@ void EncodeBlockHeader(BlockHeader* header, uint8_t* to) {
 
 Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
                    const std::function<Status(const Record&)>& visit) {
-  const uint64_t end = kBlockHeaderBytes + uint64_t{header.body_bytes};
+  const uint64_t end = kBlockHeaderBytes + uint64_t{header.content_bytes};
   if (end > block.size()) return Status(Code::kCorrupt, "records reach past their block");
   uint64_t at = kBlockHeaderBytes;
   for (uint32_t number = 0; number < header.record_count; ++number) {
@@ -132,7 +132,7 @@ BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32
   header.nonce = nonce;
   header.durable_through = durable_through;
   header.offset = position_.offset;
-  header.body_bytes = static_cast<uint32_t>(body_bytes());
+  header.content_bytes = static_cast<uint32_t>(content_bytes());
   header.block_bytes = block_bytes();
   header.record_count = record_count_;
   header.previous_crc = previous_crc;
@@ -141,7 +141,7 @@ BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32
   std::memset(to + used_, 0, header.block_bytes - used_);
   SumSectors(header.block_bytes);
   const std::span<uint32_t> crcs = std::span(crcs_).first(header.block_bytes / kSectorBytes);
-  header.body_crc = BodyCrc(header.body_bytes);
+  header.content_crc = ContentCrc(header.content_bytes);
   // Count the sectors whose content is already on disk. The first one never is, as it contains the new block header.
   const auto rest_offset = header.offset + static_cast<uint32_t>(kSectorBytes);
   header.same_sectors = prior.in_table()
@@ -164,15 +164,15 @@ void BlockBuffer::SumSectors(size_t end) {
   summed_ += sectors * kSectorBytes;
 }
 
-// Computes the checksum of the block body from the checksums of its sectors, so that each byte is read only once.
-uint32_t BlockBuffer::BodyCrc(size_t body_bytes) const {
-  const uint8_t* body = bytes_.data() + kBlockHeaderBytes;
-  const size_t in_first = std::min<size_t>(body_bytes, kSectorBytes - kBlockHeaderBytes);
-  const size_t whole_sectors = (body_bytes - in_first) / kSectorBytes;
-  uint32_t crc = Crc32c(body, in_first);
+// Computes the checksum of the block content from the checksums of its sectors, so that each byte is read only once.
+uint32_t BlockBuffer::ContentCrc(size_t content_bytes) const {
+  const uint8_t* content = bytes_.data() + kBlockHeaderBytes;
+  const size_t in_first = std::min<size_t>(content_bytes, kSectorBytes - kBlockHeaderBytes);
+  const size_t whole_sectors = (content_bytes - in_first) / kSectorBytes;
+  uint32_t crc = Crc32c(content, in_first);
   for (size_t at = 1; at <= whole_sectors; ++at) crc = Crc32cAppendSector(crc, crcs_[at]);
   const size_t done = in_first + whole_sectors * kSectorBytes;
-  return Crc32c(body + done, body_bytes - done, crc);
+  return Crc32c(content + done, content_bytes - done, crc);
 }
 
 }  // namespace scriptorium

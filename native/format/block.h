@@ -37,11 +37,11 @@ struct BlockHeader {
   uint64_t sequence = 0;
   uint64_t nonce = 0;
   uint64_t durable_through = 0;
-  uint32_t offset = 0;       // Offset of the block in its segment, in bytes.
-  uint32_t body_bytes = 0;   // Size of all records in bytes, without the padding of the block.
-  uint32_t block_bytes = 0;  // Size of the whole block in bytes: header, records and padding.
+  uint32_t offset = 0;         // Offset of the block in its segment, in bytes.
+  uint32_t content_bytes = 0;  // Size of all records in bytes, without the padding of the block.
+  uint32_t block_bytes = 0;    // Size of the whole block in bytes: header, records and padding.
   uint32_t record_count = 0;
-  uint32_t body_crc = 0;
+  uint32_t content_crc = 0;
   uint32_t previous_crc = 0;  // Header checksum of the previous block; 0 for the first block of a journal.
   // Number of 512-byte sectors whose new data equals the old. If more sectors hold old data, the write was cut short.
   uint32_t same_sectors = 0;
@@ -112,14 +112,14 @@ class BlockBuffer {
   uint64_t sequence() const { return sequence_; }
   uint32_t record_count() const { return record_count_; }
   uint64_t last_ordinal() const { return last_ordinal_; }
-  size_t body_bytes() const { return used_ - kBlockHeaderBytes; }
+  size_t content_bytes() const { return used_ - kBlockHeaderBytes; }
   uint32_t block_bytes() const { return static_cast<uint32_t>(RoundUp(used_, alignment_)); }
   size_t capacity() const { return bytes_.size(); }
   const uint8_t* data() const { return bytes_.data(); }
 
  private:
   void SumSectors(size_t end);
-  uint32_t BodyCrc(size_t body_bytes) const;
+  uint32_t ContentCrc(size_t content_bytes) const;
 
   // Copy payloads in pieces of this size, so that each piece is still in the processor cache for its checksum.
   static constexpr size_t kCopyBytes = 12 << 10;

@@ -96,7 +96,7 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
       if (bytes > end_ - next_offset_ - gap || next_offset_ + gap < begin_) {
         return CorruptFooter("points outside its segment");
       }
-      batch.body_bytes = static_cast<uint32_t>(bytes - kBatchHeaderBytes);
+      batch.content_bytes = static_cast<uint32_t>(bytes - kBatchHeaderBytes);
       entry.offset = next_offset_ + static_cast<uint32_t>(gap);
       next_offset_ = entry.offset + static_cast<uint32_t>(bytes);
     } else {

@@ -14,7 +14,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (sealed) Seal(&bytes, kBlockHeaderBytes - 4);
   BlockHeader header;
   if (!ParseBlockHeader(bytes.data(), &header)) return 0;
-  REQUIRE(header.block_bytes <= kMaxBlockBytes && header.body_bytes < header.block_bytes);
+  REQUIRE(header.block_bytes <= kMaxBlockBytes && header.content_bytes < header.block_bytes);
   LogIndex index;
   uint32_t records = 0;
   const Status status = WalkRecords(bytes, header, [&](const Record& record) {

@@ -33,7 +33,7 @@ void WriteBlock() {
   block.Append(RecordType::kCommitHint, 0, 44, EncodeIndexTerm({3, 2}));
   block.Append(RecordType::kSeal, 0, 45, {});
   const BlockHeader header = block.Finish(0x1234, 16, 0xabcd, PriorContent(), nullptr);
-  Write("block_fuzz", "every-record", 1, {block.data(), kBlockHeaderBytes + header.body_bytes});
+  Write("block_fuzz", "every-record", 1, {block.data(), kBlockHeaderBytes + header.content_bytes});
 }
 
 SegmentHeader Header() {

@@ -55,8 +55,8 @@ void ChangeContent(std::vector<uint8_t>* content, Input* input) {
       const size_t block = at / 4096 * 4096;
       if (content->size() - block < kBlockHeaderBytes) return;
       uint8_t* header = content->data() + block;
-      const size_t body = std::min<size_t>(Load<uint32_t>(header + 36), content->size() - block - kBlockHeaderBytes);
-      Store<uint32_t>(header + 48, Crc32c(header + kBlockHeaderBytes, body));
+      const size_t records = std::min<size_t>(Load<uint32_t>(header + 36), content->size() - block - kBlockHeaderBytes);
+      Store<uint32_t>(header + 48, Crc32c(header + kBlockHeaderBytes, records));
       Store<uint32_t>(header + 60, Crc32c(header, 60));
     }
   }

@@ -19,7 +19,7 @@ void TryFooter(const std::vector<uint8_t>& bytes) {
     REQUIRE(entry.ordinal >= ordinal);
     ordinal = entry.ordinal + 1;
     if (entry.payload.empty()) {
-      if (entry.batch.body_bytes != 0) {
+      if (entry.batch.content_bytes != 0) {
         REQUIRE(entry.offset >= kBegin && entry.offset + entry.batch.bytes() <= kEnd);
       }
     } else {

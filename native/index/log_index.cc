@@ -158,12 +158,12 @@ void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   }
 }
 
-bool Sublog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> body_crc) {
+bool Sublog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> content_crc) {
   const uint64_t inside = std::max(first_index, log_start_.index + 1);
   if (inside > tail_.index) return false;
   const BatchEntry& entry = batches_[Find(inside)];
   if (entry.first_index != first_index || entry.segment != at.segment || entry.offset != at.offset) return false;
-  return damaged_.emplace(first_index, body_crc).second;
+  return damaged_.emplace(first_index, content_crc).second;
 }
 
 Status Sublog::CheckRepair(const BatchHeader& batch) const {
@@ -171,7 +171,7 @@ Status Sublog::CheckRepair(const BatchHeader& batch) const {
   const size_t at = Find(std::max(batch.first_index, log_start_.index + 1));
   if (!Unreadable(at)) return Status(Code::kBadOption, "index " + Number(batch.first_index) + " is not damaged");
   const auto known = damaged_.find(batch.first_index);
-  if (known != damaged_.end() && known->second && *known->second != batch.body_crc) {
+  if (known != damaged_.end() && known->second && *known->second != batch.content_crc) {
     return Status(Code::kBadOption, "another batch than this one stood at index " + Number(batch.first_index));
   }
   return Status();
@@ -187,7 +187,7 @@ BatchHeader Sublog::Recall(uint64_t sublog, uint64_t first_index) const {
   batch.term = TermAt(inside);
   batch.first_index = first_index;
   batch.count = static_cast<uint32_t>(LastIndexOf(at) - first_index + 1);
-  batch.body_bytes = batches_[at].bytes - static_cast<uint32_t>(kBatchHeaderBytes);
+  batch.content_bytes = batches_[at].bytes - static_cast<uint32_t>(kBatchHeaderBytes);
   return batch;
 }
 

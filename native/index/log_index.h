@@ -68,8 +68,8 @@ class Sublog {
   void ApplyMove(const BatchHeader& batch, Position at);
 
   // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored at position `at`.
-  // `body_crc` is the checksum that the batch's body had before the damage, if known.
-  bool MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> body_crc);
+  // `content_crc` is the checksum that the batch's content had before the damage, if known.
+  bool MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> content_crc);
   bool Unreadable(size_t at) const {
     return batches_[at].hole() || damaged_.find(batches_[at].first_index) != damaged_.end();
   }
@@ -123,7 +123,7 @@ class Sublog {
   std::deque<BatchEntry> batches_;
   std::deque<TermRun> term_runs_;
   std::deque<uint64_t> configurations_;
-  // First index of each damaged batch → checksum that the batch's body had before the damage, if known.
+  // First index of each damaged batch → checksum that the batch's content had before the damage, if known.
   std::map<uint64_t, std::optional<uint32_t>> damaged_;
 };
 

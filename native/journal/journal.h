@@ -196,7 +196,7 @@ class Journal {
   Status ReadAlone(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadRemains(const ReadPlan::Piece& piece, uint8_t* to);
-  void NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc);
+  void NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> content_crc);
   Status PlanAgain(ReadPlan* plan) const;
 
   FileSystem& files_;

@@ -64,7 +64,7 @@ bool Journal::SettleMoves() {
     if (StandsAt(move.batch.sublog, move.batch.first_index, move.from)) {
       Sublog& log = *index_.Make(move.batch.sublog).value();
       log.ApplyMove(move.batch, move.to);
-      if (move.damaged) log.MarkDamaged(move.batch.first_index, move.to, move.batch.known_body_crc());
+      if (move.damaged) log.MarkDamaged(move.batch.first_index, move.to, move.batch.known_content_crc());
     }
     ++settled;
   }

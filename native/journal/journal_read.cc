@@ -122,13 +122,13 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   const std::span<const uint8_t> stored(to, piece.bytes);
   const Status status = CheckStored(stored, piece, path);
   if (status.ok()) return status;
-  std::optional<uint32_t> body_crc;
+  std::optional<uint32_t> content_crc;
   Result<BatchHeader> header = ParseBatchHeader(stored);
   if (header.ok() && header.value().bytes() == piece.bytes && header.value().sublog == piece.sublog &&
       header.value().first_index == piece.first_index) {
-    body_crc = header.value().known_body_crc();
+    content_crc = header.value().known_content_crc();
   }
-  NoteDamage(piece, body_crc);
+  NoteDamage(piece, content_crc);
   return status;
 }
 
@@ -150,12 +150,12 @@ Status Journal::ReadRemains(const ReadPlan::Piece& piece, uint8_t* to) {
   return Status();
 }
 
-void Journal::NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc) {
+void Journal::NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> content_crc) {
   DamagedRange range{piece.sublog, piece.first_index, 0, {piece.segment, piece.offset}};
   {
     std::lock_guard lock(mutex_);
     Result<Sublog*> log = index_.Make(piece.sublog);
-    if (!log.ok() || !log.value()->MarkDamaged(piece.first_index, range.at, body_crc)) return;
+    if (!log.ok() || !log.value()->MarkDamaged(piece.first_index, range.at, content_crc)) return;
     const uint64_t inside = std::max(piece.first_index, log.value()->log_start().index + 1);
     range.to = log.value()->LastIndexOf(log.value()->Find(inside));
   }

@@ -26,23 +26,23 @@ uint32_t CountInCall(const uint8_t* header) {
   return Load48(header + 10) > Load<uint32_t>(header + 16) && (count == 1 || Load48(header) > 0) ? count : 0;
 }
 
-// True if `body` consists of exactly `wanted` entries, and of whole calls (N05).
-bool HasEntries(std::span<const uint8_t> body, uint64_t wanted) {
+// True if `section` consists of exactly `wanted` entries, and of whole calls (N05).
+bool HasEntries(std::span<const uint8_t> section, uint64_t wanted) {
   uint64_t count = 0;
   uint64_t call_end = 0;
-  for (; !body.empty(); ++count) {
-    if (body.size() < kEntryLengthBytes) return false;
-    const uint32_t word = Load<uint32_t>(body.data());
+  for (; !section.empty(); ++count) {
+    if (section.size() < kEntryLengthBytes) return false;
+    const uint32_t word = Load<uint32_t>(section.data());
     const size_t head = (word & kHasSession ? kSessionHeaderBytes : 0) + (word & kHasBody ? kPlaceBytes : 0);
     const size_t length = word & ~(kHasSession | kHasBody);
-    body = body.subspan(kEntryLengthBytes);
-    if (length < head || length > kMaxEntryBytes + head || length > body.size()) return false;
+    section = section.subspan(kEntryLengthBytes);
+    if (length < head || length > kMaxEntryBytes + head || length > section.size()) return false;
     if (word & kHasSession) {
-      const uint32_t in_call = CountInCall(body.data());
+      const uint32_t in_call = CountInCall(section.data());
       if (in_call == 0 || count < call_end) return false;
       call_end = count + in_call;
     }
-    body = body.subspan(length);
+    section = section.subspan(length);
   }
   return count == wanted && count >= call_end;
 }
@@ -110,7 +110,7 @@ std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) co
     if (batch.kind != kBatchCommand && batch.kind != kBatchSynthetic && !IsBulk(batch.kind)) return std::nullopt;
     if (batch.sublog != 0 || batch.term != state_.term || batch.timestamp_millis > kMaxInteger) return std::nullopt;
     if (batch.first_index != tail + 1) return std::nullopt;
-    const std::span<const uint8_t> entries = batches.subspan(kBatchHeaderBytes, batch.body_bytes);
+    const std::span<const uint8_t> entries = batches.subspan(kBatchHeaderBytes, batch.content_bytes);
     if (IsBulk(batch.kind) ? !IsWholeBulk(batch, batches) : !HasEntries(entries, batch.count)) return std::nullopt;
     tail = batch.last_index();
     batches = batches.subspan(batch.bytes());

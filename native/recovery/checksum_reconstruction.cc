@@ -26,9 +26,10 @@ uint32_t JoinCrc(uint32_t first, uint32_t second, size_t second_bytes) {
   return second ^ moved ^ zeros;
 }
 
-// Calculates the checksum that a block would have if no batch body were damaged, from the checksums in batch headers.
-std::optional<uint32_t> BodyCrc(std::span<const uint8_t> block, const BlockHeader& header, uint64_t first_ordinal,
-                                std::vector<uint32_t>* damaged) {
+// Calculates the checksum that a block would have if no batch content were damaged, from the checksums in batch
+// headers.
+std::optional<uint32_t> ContentCrc(std::span<const uint8_t> block, const BlockHeader& header, uint64_t first_ordinal,
+                                   std::vector<uint32_t>* damaged) {
   uint32_t crc = 0;
   size_t covered = kBlockHeaderBytes;
   uint64_t ordinal = first_ordinal;
@@ -38,17 +39,17 @@ std::optional<uint32_t> BodyCrc(std::span<const uint8_t> block, const BlockHeade
     Result<BatchHeader> batch = ParseBatchHeader(record.payload);
     if (!batch.ok()) return batch.status();
     if (batch.value().bytes() != record.payload.size()) return Status(Code::kCorrupt, "a batch has the wrong length");
-    const std::span<const uint8_t> body = record.payload.subspan(kBatchHeaderBytes);
-    if (Crc32c(body.data(), body.size()) == batch.value().written_crc()) return Status();
+    const std::span<const uint8_t> content = record.payload.subspan(kBatchHeaderBytes);
+    if (Crc32c(content.data(), content.size()) == batch.value().written_crc()) return Status();
     damaged->push_back(record.offset);
     const size_t begin = record.offset + kBatchHeaderBytes;
     crc = Crc32c(block.data() + covered, begin - covered, crc);
-    crc = JoinCrc(crc, batch.value().written_crc(), body.size());
-    covered = begin + body.size();
+    crc = JoinCrc(crc, batch.value().written_crc(), content.size());
+    covered = begin + content.size();
     return Status();
   });
   if (!walked.ok()) return std::nullopt;
-  return Crc32c(block.data() + covered, kBlockHeaderBytes + header.body_bytes - covered, crc);
+  return Crc32c(block.data() + covered, kBlockHeaderBytes + header.content_bytes - covered, crc);
 }
 
 // What later blocks tell about a damaged block: whether it was durable, and the header of the next block, if valid.
@@ -89,14 +90,14 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
     end += record_bytes;
     ++header.record_count;
   }
-  header.body_bytes = static_cast<uint32_t>(end - kBlockHeaderBytes);
+  header.content_bytes = static_cast<uint32_t>(end - kBlockHeaderBytes);
   header.block_bytes = static_cast<uint32_t>(RoundUp(end, segment.alignment));
   if (header.block_bytes > bytes.size()) return std::nullopt;
   const std::span<const uint8_t> block = bytes.first(header.block_bytes);
   if (!AllZero(block.data() + end, block.size() - end)) return std::nullopt;
-  const std::optional<uint32_t> body_crc = BodyCrc(block, header, expected.first_ordinal, damaged);
-  if (!body_crc) return std::nullopt;
-  header.body_crc = *body_crc;
+  const std::optional<uint32_t> content_crc = ContentCrc(block, header, expected.first_ordinal, damaged);
+  if (!content_crc) return std::nullopt;
+  header.content_crc = *content_crc;
   header.same_sectors = prior.CountUnwritten(block.subspan(kSectorBytes), offset + static_cast<uint32_t>(kSectorBytes));
   for (uint64_t lag = 1; lag <= std::min(kMaxLag, expected.sequence); ++lag) {
     std::array<uint8_t, kBlockHeaderBytes> encoded{};
@@ -107,30 +108,30 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
   return std::nullopt;
 }
 
-// Accepts a block with a valid header and an invalid body if checksums prove that only batch bodies are damaged.
-Result<std::optional<ProvenBlock>> ProveBody(SegmentScanner& scanner, const BlockHeader& header,
-                                             std::optional<uint64_t> first_ordinal) {
+// Accepts a block with a valid header and an invalid content if checksums prove that only batch contents are damaged.
+Result<std::optional<ProvenBlock>> ProveContent(SegmentScanner& scanner, const BlockHeader& header,
+                                                std::optional<uint64_t> first_ordinal) {
   Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
   if (!block.ok()) return block.status();
   ProvenBlock proven;
   proven.header = header;
   const uint64_t ordinal = first_ordinal.value_or(Load<uint64_t>(block.value().data() + kBlockHeaderBytes + 16));
-  const std::optional<uint32_t> body_crc = BodyCrc(block.value(), header, ordinal, &proven.damaged);
-  if (body_crc != header.body_crc) return std::optional<ProvenBlock>();
+  const std::optional<uint32_t> content_crc = ContentCrc(block.value(), header, ordinal, &proven.damaged);
+  if (content_crc != header.content_crc) return std::optional<ProvenBlock>();
   proven.bytes.assign(block.value().begin(), block.value().end());
   return std::optional<ProvenBlock>(std::move(proven));
 }
 
-// Returns a damaged block if checksums prove that only batch bodies are lost. If needed, first rebuilds the header.
+// Returns a damaged block if checksums prove that only batch contents are lost. If needed, first rebuilds the header.
 Result<std::optional<ProvenBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
                                                const PriorContent& prior, const std::optional<BlockHeader>& next) {
   const std::optional<ProvenBlock> unproven;
   Result<Found> found = scanner.BlockAt(offset);
   if (!found.ok()) return found.status();
-  if (found.value().kind == Found::Kind::kDamagedBody) {
+  if (found.value().kind == Found::Kind::kDamagedContent) {
     const BlockHeader& header = found.value().header;
     const bool next_one = header.sequence == expected.sequence && header.previous_crc == expected.previous_crc;
-    return next_one ? ProveBody(scanner, header, expected.first_ordinal) : unproven;
+    return next_one ? ProveContent(scanner, header, expected.first_ordinal) : unproven;
   }
   if (found.value().kind != Found::Kind::kNothing || !next) return unproven;
   const bool same_segment = next->nonce == scanner.header().nonce;
@@ -151,7 +152,7 @@ Result<std::optional<ProvenBlock>> Reconstruct(SegmentScanner& scanner, uint32_t
 }  // namespace
 
 Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const BlockHeader& header) {
-  return ProveBody(scanner, header, std::nullopt);
+  return ProveContent(scanner, header, std::nullopt);
 }
 
 Result<std::optional<ProvenBlock>> ProveBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,

@@ -1,8 +1,9 @@
 // Proves the content of damaged blocks, so that one damaged batch does not make the whole journal unusable (R29).
 //
-// A batch's header stores the checksum of the batch's body. So if only the body is damaged, the block's checksum can be
-// calculated as if the body were intact. If the result equals the stored checksum, everything else in the block is
-// proven. A lost block header is rebuilt from the block's records, and proven by its checksum in the next block.
+// A batch's header stores the checksum of the batch's content. So if only the content is damaged, the block's checksum
+// can be calculated as if the content were intact. If the result equals the stored checksum, everything else in the
+// block is proven. A lost block header is rebuilt from the block's records, and proven by its checksum in the next
+// block.
 #ifndef SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 #define SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 
@@ -14,12 +15,12 @@
 
 namespace scriptorium {
 
-// A damaged block. Checksums prove that all of its content is correct, except the bodies of some batches.
+// A damaged block. Checksums prove that all of its content is correct, except the contents of some batches.
 struct ProvenBlock {
   BlockHeader header;
   bool rebuilt = false;  // The header was lost on disk and rebuilt from the records.
   std::vector<uint8_t> bytes;
-  std::vector<uint32_t> damaged;  // Offsets, in the block, of the batches with damaged bodies.
+  std::vector<uint32_t> damaged;  // Offsets, in the block, of the batches with damaged contents.
 };
 
 struct ExpectedBlock {

@@ -271,7 +271,7 @@ void Recovery::MarkDamaged(size_t at, const ProvenBlock& proven) {
     const BatchHeader batch = ParseBatchHeader(std::span(proven.bytes).subspan(offset)).value();
     result_.index.Make(batch.sublog)
         .value()
-        ->MarkDamaged(batch.first_index, {number, proven.header.offset + offset}, batch.known_body_crc());
+        ->MarkDamaged(batch.first_index, {number, proven.header.offset + offset}, batch.known_content_crc());
   }
 }
 
@@ -397,7 +397,7 @@ Status Recovery::JudgePlace(SegmentScanner& scanner, const PriorContent& prior, 
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
   const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
-  return found.value().kind == Found::Kind::kDamagedBody && unwritten_sectors ? Status() : uncertain;
+  return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }
 
 Status Recovery::MakeDurable() {

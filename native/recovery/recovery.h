@@ -2,7 +2,7 @@
 // a crash during recovery is harmless.
 //
 // Normal case. Recovery reads all blocks in order. It checks each block's place, its segment's nonce, the chain of
-// header checksums, and the checksums of header and body. Each record passes the same checks as when it was appended
+// header checksums, and the checksums of header and content. Each record passes the same checks as when it was appended
 // (log_index.h). Finally, recovery calls fsync, so that a power failure cannot remove data that it has read (R30).
 //
 // Invalid blocks. Each block says which earlier blocks were durable. If the block with the next expected number, s, is
@@ -12,7 +12,7 @@
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
 //   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
-//              of s except some batch bodies (checksum_reconstruction.h), recovery keeps s and marks those batches as
+//              of s except some batch contents (checksum_reconstruction.h), recovery keeps s and marks those batches as
 //              damaged. Otherwise recovery refuses the directory and names file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
 //              write, and may have been acknowledged. Recovery keeps s if its content is proven as above, and else

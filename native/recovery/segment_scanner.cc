@@ -16,8 +16,9 @@ Result<Found> SegmentScanner::BlockAt(uint32_t offset) {
   Result<std::span<const uint8_t>> block = View(offset, found.header.block_bytes);
   if (!block.ok()) return block.status();
   found.block = block.value();
-  const bool holds = Crc32c(found.block.data() + kBlockHeaderBytes, found.header.body_bytes) == found.header.body_crc;
-  found.kind = holds ? Found::Kind::kBlock : Found::Kind::kDamagedBody;
+  const bool holds =
+      Crc32c(found.block.data() + kBlockHeaderBytes, found.header.content_bytes) == found.header.content_crc;
+  found.kind = holds ? Found::Kind::kBlock : Found::Kind::kDamagedContent;
   return found;
 }
 

@@ -14,10 +14,10 @@ namespace scriptorium {
 
 struct Found {
   enum class Kind {
-    kBlock,        // header and body are valid; `block` holds the whole block
-    kDamagedBody,  // the header is valid, but the body does not match its checksum
-    kNothing,      // no valid header of this segment: zeros, data from an earlier use of the file, or damage
-    kEnd,          // the position is past the part of the segment that can hold blocks
+    kBlock,           // header and content are valid; `block` holds the whole block
+    kDamagedContent,  // the header is valid, but the content does not match its checksum
+    kNothing,         // no valid header of this segment: zeros, data from an earlier use of the file, or damage
+    kEnd,             // the position is past the part of the segment that can hold blocks
   };
   Kind kind = Kind::kEnd;
   BlockHeader header;

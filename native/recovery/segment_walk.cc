@@ -77,7 +77,7 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
     const BlockHeader header = found.value().header;
     std::span<const uint8_t> block = found.value().block;
     std::optional<ProvenBlock> proven;
-    if (found.value().kind == Found::Kind::kDamagedBody) {
+    if (found.value().kind == Found::Kind::kDamagedContent) {
       Result<std::optional<ProvenBlock>> damaged = ProveByItself(scanner, header);
       if (!damaged.ok()) return damaged.status();
       proven = std::move(damaged.value());

@@ -59,7 +59,7 @@ TEST("checksums of sectors are those of their bytes, and join to that of the who
   }
 }
 
-TEST("a block for a segment used again has the checksum of its body, and counts the sectors that lay there before") {
+TEST("a block for a segment used again has the checksum of its content, and counts the sectors that lay there before") {
   uint64_t random = 12;
   for (const size_t payload : {0u, 8u, 400u, 424u, 432u, 440u, 512u, 5000u, 100'000u}) {
     std::vector<uint8_t> bytes(payload);
@@ -77,7 +77,7 @@ TEST("a block for a segment used again has the checksum of its body, and counts 
       return block.Finish(7, 0, 0, PriorContent(table), nullptr);
     };
     const BlockHeader first = build();
-    CHECK_EQUAL(first.body_crc, Crc32cPortable(block.data() + kBlockHeaderBytes, first.body_bytes));
+    CHECK_EQUAL(first.content_crc, Crc32cPortable(block.data() + kBlockHeaderBytes, first.content_bytes));
     NotePriorContent({block.data(), first.block_bytes}, 8192, table->data());
     CHECK_EQUAL(build().same_sectors, first.block_bytes / kSectorBytes - 1);
   }
@@ -112,13 +112,14 @@ TEST("S09: records with any lengths, types and counts never lead outside their b
   int refused = 0;
   for (size_t sample = 0; sample < 20000; sample += Stride()) {
     // An exact copy on the heap, so that a checker of memory sees one byte too many.
-    Bytes bytes(block.data(), block.data() + kBlockHeaderBytes + written.body_bytes);
+    Bytes bytes(block.data(), block.data() + kBlockHeaderBytes + written.content_bytes);
     BlockHeader header = written;
     for (int change = 0; change < 3; ++change) {
-      bytes[kBlockHeaderBytes + NextRandom(&random) % written.body_bytes] = static_cast<uint8_t>(NextRandom(&random));
+      bytes[kBlockHeaderBytes + NextRandom(&random) % written.content_bytes] =
+          static_cast<uint8_t>(NextRandom(&random));
     }
     if (sample % 4 == 0) header.record_count = static_cast<uint32_t>(NextRandom(&random) % 100);
-    if (sample % 4 == 1) header.body_bytes = static_cast<uint32_t>(NextRandom(&random) % 5000);
+    if (sample % 4 == 1) header.content_bytes = static_cast<uint32_t>(NextRandom(&random) % 5000);
     LogIndex index;
     Status status = WalkRecords(bytes, header, [&](const Record& record) {
       CHECK(record.payload.data() >= bytes.data());

@@ -119,7 +119,7 @@ TEST("S46: batches are moved only from where little else is wanted, and only onc
 TEST("S46 S53: a batch that rotted keeps no segments either; it stays damaged where it is moved, and can be repaired") {
   Fixture logs;
   logs.LeaveStragglers(12);
-  // One in its body, the other in its header.
+  // One in its content, the other in its header.
   constexpr uint64_t kDamaged[] = {2, 5};
   const size_t locations[] = {70, 34};
   for (int which = 0; which < 2; ++which) {

@@ -43,7 +43,7 @@ TEST("S06: a last block of which only the first sectors arrived, at every 512-by
   const BlockSummary& last = healthy.blocks.back();
   const std::string expected = Make(3, false).holds;
   const Bytes whole = healthy.disk->Content(PathOf(last));
-  for (uint32_t kept = 0; kept * 512 < last.header.body_bytes; ++kept) {
+  for (uint32_t kept = 0; kept * 512 < last.header.content_bytes; ++kept) {
     Bytes torn = whole;
     std::fill(torn.begin() + last.header.offset + 512 * kept,
               torn.begin() + last.header.offset + last.header.block_bytes, uint8_t{0});
@@ -128,9 +128,9 @@ TEST("S08 S09 R29: a flipped bit of a block that later ones bear witness to cost
   for (const BlockSummary& block : healthy.blocks) {
     if (block.header.sequence == healthy.blocks.back().header.sequence) continue;  // The seal itself.
     const Bytes whole = healthy.disk->Content(PathOf(block));
-    const size_t meaningful = kBlockHeaderBytes + block.header.body_bytes;
+    const size_t meaningful = kBlockHeaderBytes + block.header.content_bytes;
     const size_t batch = meaningful - RoundUp(MakeBatch(0, 1, 1, 1, 9001).size(), 8);
-    const bool holds_batch = block.header.body_bytes > 9000;
+    const bool holds_batch = block.header.content_bytes > 9000;
     const size_t record = block.header.offset + batch - kRecordHeaderBytes;
     const size_t end = holds_batch ? batch + Load<uint32_t>(&whole[record + 4]) : 0;
     for (size_t bit = 0; bit < meaningful * 8; bit += bit < 1400 ? 1 : 997) {
@@ -153,7 +153,7 @@ TEST("S10: a sector of zeros inside a block that was durable is never taken for 
   const Healthy healthy = Make(4, true);
   const BlockSummary& block = healthy.blocks[3];
   const Bytes whole = healthy.disk->Content(PathOf(block));
-  for (uint32_t sector = 0; sector * 512 < block.header.body_bytes; ++sector) {
+  for (uint32_t sector = 0; sector * 512 < block.header.content_bytes; ++sector) {
     const Bytes damaged = Patched(whole, block.header.offset + 512 * sector, Bytes(512));
     if (damaged == whole) continue;
     healthy.disk->SetContent(PathOf(block), damaged);

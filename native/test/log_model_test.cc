@@ -98,8 +98,8 @@ class Lived {
     batch.term = tail_term + (Below(4) == 0 ? 1 : 0);
     batch.first_index = start_.index + slots_.size() + 1;
     batch.count = static_cast<uint32_t>(1 + Below(4));
-    batch.body_bytes = static_cast<uint32_t>(8 * batch.count + Below(50));
-    batch.body_crc = static_cast<uint32_t>(Below(UINT32_MAX));
+    batch.content_bytes = static_cast<uint32_t>(8 * batch.count + Below(50));
+    batch.content_crc = static_cast<uint32_t>(Below(UINT32_MAX));
     if (Below(6) == 0) {
       BatchHeader wrong = batch;
       if (Below(2) == 0 || tail_term == 0)
@@ -144,7 +144,7 @@ class Lived {
     const BatchHeader batch = slot->batch;
     const bool changed = !slot->damaged;
     CHECK(!log_.MarkDamaged(batch.first_index, {slot->at.segment, slot->at.offset + 1}, std::nullopt));
-    const auto crc = Below(2) == 0 ? std::nullopt : std::optional(batch.body_crc);
+    const auto crc = Below(2) == 0 ? std::nullopt : std::optional(batch.content_crc);
     CHECK_EQUAL(log_.MarkDamaged(batch.first_index, slot->at, crc), changed);
     if (changed) known_[batch.first_index] = crc.has_value();
     Each(batch, [](Slot& each) { each.damaged = true; });
@@ -164,10 +164,10 @@ class Lived {
     CHECK(!log_.CheckRepair(wrong).ok());
     if (!hole) {
       wrong = batch;
-      ++wrong.body_bytes;
+      ++wrong.content_bytes;
       CHECK(!log_.CheckRepair(wrong).ok());
       wrong = batch;
-      ++wrong.body_crc;
+      ++wrong.content_crc;
       CHECK_EQUAL(log_.CheckRepair(wrong).ok(), !known_[batch.first_index]);
     }
     CHECK_OK(log_.CheckRepair(batch));
@@ -211,7 +211,7 @@ class Lived {
   Sublog log_;
   IndexTerm start_;
   std::vector<Slot> slots_;         // Of the entries behind the start.
-  std::map<uint64_t, bool> known_;  // Whether the checksum of a damaged body is.
+  std::map<uint64_t, bool> known_;  // Whether the checksum of a damaged content is.
 };
 
 }  // namespace

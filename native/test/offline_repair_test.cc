@@ -124,7 +124,7 @@ TEST("S07: what a cut would lose is told: batches by index, and whether votes ar
   const auto after = disk.AfterRestart();
   const BlockSummary last = InspectDirectory(*after, kDirectory, 1).blocks.back();
   // In the vote, so that the header of the block holds and the block does not.
-  const size_t end = last.header.offset + kBlockHeaderBytes + last.header.body_bytes;
+  const size_t end = last.header.offset + kBlockHeaderBytes + last.header.content_bytes;
   after->SetContent(kFirst, Flipped(after->Content(kFirst), 8 * (end - 1)));
   const RepairPlan plan = Plan(*after);
   CHECK_CODE(plan.inspection.verdict, Code::kUncertainTail);

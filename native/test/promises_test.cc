@@ -42,13 +42,13 @@ Bytes ReplaceVote(const Healthy& healthy, RecordType type, std::span<const uint8
   BlockHeader header = healthy.blocks[1].header;
   uint8_t* at = &bytes[header.offset];
   const auto ordinal = Load<uint64_t>(at + kBlockHeaderBytes + 16);
-  std::fill_n(at + kBlockHeaderBytes, header.body_bytes, uint8_t{0});
-  header.body_bytes = static_cast<uint32_t>(RecordBytes(payload.size()));
+  std::fill_n(at + kBlockHeaderBytes, header.content_bytes, uint8_t{0});
+  header.content_bytes = static_cast<uint32_t>(RecordBytes(payload.size()));
   at[kBlockHeaderBytes] = static_cast<uint8_t>(type);
   Store<uint32_t>(at + kBlockHeaderBytes + 4, static_cast<uint32_t>(payload.size()));
   Store<uint64_t>(at + kBlockHeaderBytes + 16, ordinal);
   std::copy(payload.begin(), payload.end(), at + kBlockHeaderBytes + kRecordHeaderBytes);
-  header.body_crc = Crc32c(at + kBlockHeaderBytes, header.body_bytes);
+  header.content_crc = Crc32c(at + kBlockHeaderBytes, header.content_bytes);
   EncodeBlockHeader(&header, at);
   BlockHeader linked = healthy.blocks[2].header;
   linked.previous_crc = header.header_crc;
@@ -66,7 +66,7 @@ TEST("S22: no bit of a block with a vote turns the vote into an older one, seale
     CHECK_EQUAL(block.header.record_count, 1U);
     const Bytes whole = healthy.disk->Content(kFirst);
     int refused = 0;
-    for (size_t bit = 0; bit < 8 * (kBlockHeaderBytes + block.header.body_bytes); ++bit) {
+    for (size_t bit = 0; bit < 8 * (kBlockHeaderBytes + block.header.content_bytes); ++bit) {
       healthy.disk->SetContent(kFirst, Flipped(whole, 8 * size_t{block.header.offset} + bit));
       Result<std::unique_ptr<Journal>> journal = Open(*healthy.disk);
       if (journal.ok()) {

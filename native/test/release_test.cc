@@ -158,7 +158,7 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
   CHECK_EQUAL(Describe(*MustOpen(*stopped)), after);
   // Of the last block only the first sectors arrived; behind them still lies the earlier life.
   const Bytes old = earlier->Content(path);
-  for (uint32_t kept = 0; kept * 512 < last.header.body_bytes; ++kept) {
+  for (uint32_t kept = 0; kept * 512 < last.header.content_bytes; ++kept) {
     Bytes torn = whole;
     std::copy(old.begin() + last.header.offset + 512 * kept, old.end(), torn.begin() + last.header.offset + 512 * kept);
     stopped->SetContent(path, torn);

@@ -136,7 +136,7 @@ uint64_t BlockStream::SpaceForMoves() {
 int64_t BlockStream::SpaceBehind(RecordType type, size_t payload_bytes) const {
   uint64_t end = open_->position().offset;
   if (open_->Fits(payload_bytes)) {
-    end += RoundUp(kBlockHeaderBytes + open_->body_bytes() + RecordBytes(payload_bytes), geometry_.alignment);
+    end += RoundUp(kBlockHeaderBytes + open_->content_bytes() + RecordBytes(payload_bytes), geometry_.alignment);
   } else {
     end += (open_->empty() ? 0 : open_->block_bytes()) + RoundUp(BlockBytesFor(payload_bytes), geometry_.alignment);
   }
@@ -204,7 +204,7 @@ BlockStream::Block BlockStream::Take() {
   if (closed_.empty()) CloseBlock(0);
   Block block = std::move(closed_.front());
   closed_.pop_front();
-  waiting_bytes_ -= block->body_bytes();
+  waiting_bytes_ -= block->content_bytes();
   return block;
 }
 

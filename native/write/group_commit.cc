@@ -308,7 +308,7 @@ void GroupCommit::Publish() {
       told_sequence_ = block.header.sequence;
     }
     FinishSegment(block.header);
-    bytes += block.block->body_bytes();
+    bytes += block.block->content_bytes();
     const Position end{block.block->position().segment, block.header.offset + block.header.block_bytes};
     if (BlockStream::Block unused = window_.Keep(std::move(block.block))) finished.push_back(std::move(unused));
     durable_end_.store(end.Packed(), std::memory_order_release);

@@ -83,7 +83,7 @@ function build(what: Content, term: number, firstIndex: number, timestampMillis:
   const place = { term, firstIndex, timestampMillis };
   if (what.kind === 'noop') return encodeNoopBatch(place);
   if (what.kind === 'configuration') return encodeConfigurationBatch(place, what.value);
-  return encodeBatch({ ...place, kind: 'command', count: what.body.count, body: what.body.section });
+  return encodeBatch({ ...place, kind: 'command', count: what.body.count, section: what.body.section });
 }
 
 /** Batches that follow `prev` in a log, with terms that rise now and then. */

@@ -54,8 +54,8 @@ describe('batch codec', () => {
 
   it('a body in pieces is joined, not re-encoded', () => {
     const pieces = ['a', 'bb', ''].map((text) => encodeEntry(Buffer.from(text)));
-    const joined = encodeBatch({ ...place, kind: 'command', count: 3, body: pieces });
-    const whole = encodeBatch({ ...place, kind: 'command', count: 3, body: Buffer.concat(pieces) });
+    const joined = encodeBatch({ ...place, kind: 'command', count: 3, section: pieces });
+    const whole = encodeBatch({ ...place, kind: 'command', count: 3, section: Buffer.concat(pieces) });
     assert.deepEqual(joined, whole);
     assert.deepEqual(
       [...iterateEntries(batchSection(joined.bytes))].map((entry) => Buffer.from(entry).toString()),
@@ -97,9 +97,9 @@ describe('batch codec', () => {
     ['one entry fewer than it holds', (bytes) => bytes.writeUInt32LE(2, 40)],
     ['one entry more than it holds', (bytes) => bytes.writeUInt32LE(4, 40)],
     ['2^32-1 entries', (bytes) => bytes.writeUInt32LE(2 ** 32 - 1, 40)],
-    ['a body beyond its bytes', (bytes) => bytes.writeUInt32LE(bytes.length, 44)],
-    ['a body of 2^32-1', (bytes) => bytes.writeUInt32LE(2 ** 32 - 1, 44)],
-    ['an entry beyond its body', (bytes) => bytes.writeUInt32LE(1000, BATCH_HEADER_BYTES)],
+    ['a section beyond its bytes', (bytes) => bytes.writeUInt32LE(bytes.length, 44)],
+    ['a section of 2^32-1', (bytes) => bytes.writeUInt32LE(2 ** 32 - 1, 44)],
+    ['an entry beyond its section', (bytes) => bytes.writeUInt32LE(1000, BATCH_HEADER_BYTES)],
     ['an entry of 2^32-1', (bytes) => bytes.writeUInt32LE(2 ** 32 - 1, BATCH_HEADER_BYTES)],
   ];
   for (const [what, change] of forged) {
@@ -111,13 +111,15 @@ describe('batch codec', () => {
   it('N05: a no-op or a configuration of several entries, or of nonsense, is refused', () => {
     const two = Buffer.concat([encodeEntry(new Uint8Array(0)), encodeEntry(new Uint8Array(0))]);
     const forgeries = [
-      encodeBatch({ ...place, kind: 'noop', count: 2, body: two }),
-      encodeBatch({ ...place, kind: 'noop', count: 1, body: encodeEntry(Buffer.from('x')) }),
+      encodeBatch({ ...place, kind: 'noop', count: 2, section: two }),
+      encodeBatch({ ...place, kind: 'noop', count: 1, section: encodeEntry(Buffer.from('x')) }),
     ];
     for (const { bytes: forgery } of forgeries) assert.throws(() => decodeBatch(forgery), BAD_BATCH);
-    const asConfiguration = (body: Uint8Array) =>
+    const asConfiguration = (entries: Uint8Array) =>
       decodeBatch(
-        forgeBatch(encodeBatch({ ...place, kind: 'command', count: 1, body }).bytes, (all) => all.writeUInt8(2, 5)),
+        forgeBatch(encodeBatch({ ...place, kind: 'command', count: 1, section: entries }).bytes, (all) =>
+          all.writeUInt8(2, 5),
+        ),
       );
     for (const text of ['', '{}', '\u0001\u0000', '\u0002\u0001', '\u0001\u0010']) {
       assert.throws(() => asConfiguration(encodeEntry(Buffer.from(text, 'latin1'))), BAD_BATCH);
@@ -142,11 +144,11 @@ describe('batch codec', () => {
     for (let entry = 0; entry < 3; entry += 1) writer.append(new Uint8Array(MAX_ENTRY_BYTES));
     writer.append(new Uint8Array(MAX_SECTION_BYTES - writer.byteLength - 4));
     const { count, section } = writer.take();
-    const built = encodeBatch({ ...place, kind: 'command', count, body: section });
+    const built = encodeBatch({ ...place, kind: 'command', count, section });
     assert.equal(built.bytes.length, MAX_BATCH_BYTES);
     assert.deepEqual(decodeBatch(built.bytes), built);
-    const body = [section, new Uint8Array(1)];
-    assert.throws(() => encodeBatch({ ...place, kind: 'command', count, body }), { code: 'TOO_LARGE' });
+    const entries = [section, new Uint8Array(1)];
+    assert.throws(() => encodeBatch({ ...place, kind: 'command', count, section: entries }), { code: 'TOO_LARGE' });
   });
 });
 
@@ -294,8 +296,11 @@ test('a batch built in place has the bytes of one that was copied together, what
       const writer = new EntryWriter(initialBytes, BATCH_HEADROOM_BYTES);
       for (const entry of given) writer.append(entry);
       const batch = encodeBatchInPlace(writer, PLACE);
-      const body = Buffer.concat(given.map(encodeEntry));
-      assert.deepEqual(Buffer.from(batch.bytes), encodeBatch({ ...PLACE, count: given.length, body }).bytes);
+      const entries = Buffer.concat(given.map(encodeEntry));
+      assert.deepEqual(
+        Buffer.from(batch.bytes),
+        encodeBatch({ ...PLACE, count: given.length, section: entries }).bytes,
+      );
       assert.deepEqual(decodeBatch(batch.bytes), batch);
       assert.equal(writer.byteLength, 0);
     }),

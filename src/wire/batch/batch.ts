@@ -4,8 +4,8 @@
  *
  *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
  *    8 u64 sublog         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
- *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
- *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`. Bulk: bulk.ts.
+ *   40 u32 count ≥ 1     44 u32 sectionBytes   48 u32 CRC32C of the section   52 u32 CRC32C of bytes [0, 52)
+ *   56 section: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`. Bulk: bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -74,20 +74,20 @@ export interface BatchHeader {
   readonly count: number;
 }
 
-/** Input of `encodeBatch`. `body` holds the encoded entries (see entries.ts), in one piece or several. */
+/** Input of `encodeBatch`. `section` holds the encoded entries (see entries.ts), in one piece or several. */
 export interface BatchParts extends BatchHeader {
-  readonly body: Uint8Array | readonly Uint8Array[];
+  readonly section: Uint8Array | readonly Uint8Array[];
 }
 
 export type BatchPlace = Pick<BatchParts, 'term' | 'firstIndex' | 'timestampMillis'>;
 
 /** Encodes a batch in a new buffer. Throws TOO_LARGE if the batch exceeds MAX_BATCH_BYTES. */
 export function encodeBatch(parts: BatchParts): Batch {
-  const pieces = parts.body instanceof Uint8Array ? [parts.body] : parts.body;
-  let bodyBytes = 0;
-  for (const piece of pieces) bodyBytes += piece.length;
-  checkSectionBytes(bodyBytes);
-  const bytes = Buffer.allocUnsafe(BATCH_HEADER_BYTES + bodyBytes);
+  const pieces = parts.section instanceof Uint8Array ? [parts.section] : parts.section;
+  let sectionBytes = 0;
+  for (const piece of pieces) sectionBytes += piece.length;
+  checkSectionBytes(sectionBytes);
+  const bytes = Buffer.allocUnsafe(BATCH_HEADER_BYTES + sectionBytes);
   let end = BATCH_HEADER_BYTES;
   for (const piece of pieces) {
     bytes.set(piece, end);
@@ -137,10 +137,10 @@ const withStub = (batch: Batch): Batch =>
 
 function checkSectionBytes(bytes: number): void {
   if (bytes <= MAX_SECTION_BYTES) return;
-  throw new ScriptoriumError('TOO_LARGE', `a batch body of ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}`);
+  throw new ScriptoriumError('TOO_LARGE', `a batch section of ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}`);
 }
 
-/** Writes the header and both checksums of a batch. `bytes` already holds the body. */
+/** Writes the header and both checksums of a batch. `bytes` already holds the section. */
 function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
   writeBatchHeader(bytes, 0, bytes.length, header);
   putU32(bytes, SECTION_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length));
@@ -166,16 +166,19 @@ export function writeBatchHeader(
 
 /** Encodes the no-op batch that a new leader appends first (R11). With a `count`, it uses up that many indexes. */
 export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
-  encodeBatch({ ...place, kind: 'noop', count, body: EMPTY_ENTRY });
+  encodeBatch({ ...place, kind: 'noop', count, section: EMPTY_ENTRY });
 
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
-  encodeBatch({ ...place, kind: 'configuration', count: 1, body: encodeEntry(CONFIGURATION.encode(configuration)) });
+  encodeBatch({ ...place, kind: 'configuration', count: 1, section: encodeEntry(CONFIGURATION.encode(configuration)) });
 
 /** Encodes the order to skip the entry at `index`. Its only entry holds this index as a u64. */
 export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
   const writer = new ByteWriter(SKIP_BYTES);
   writer.u64(index);
-  return { ...encodeBatch({ ...place, kind: 'skip', count: 1, body: encodeEntry(writer.written()) }), skipped: index };
+  return {
+    ...encodeBatch({ ...place, kind: 'skip', count: 1, section: encodeEntry(writer.written()) }),
+    skipped: index,
+  };
 }
 
 const SWAP: Codec<Swap> = struct({
@@ -186,7 +189,7 @@ const SWAP: Codec<Swap> = struct({
 
 /** Encodes the order to replace the state machine. Its only entry names both modules. */
 export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
-  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(SWAP.encode(swap)) }), swap };
+  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, section: encodeEntry(SWAP.encode(swap)) }), swap };
 }
 
 export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
@@ -204,14 +207,14 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const firstIndex = integer(reader);
   const timestampMillis = integer(reader);
   const count = reader.u32();
-  const bodyBytes = reader.u32();
-  const bodyCrc = reader.u32();
+  const sectionBytes = reader.u32();
+  const sectionCrc = reader.u32();
   if (crc32c(bytes, offset, offset + HEADER_CRC_OFFSET) !== reader.u32()) throw badBatch('its header is damaged');
-  if (bodyBytes > MAX_SECTION_BYTES) throw badBatch('it is beyond the size limit');
-  const bodyStart = offset + BATCH_HEADER_BYTES;
-  const end = bodyStart + bodyBytes;
-  if (end > bytes.length) throw badBatch('it ends inside its body');
-  if (crc32c(bytes, bodyStart, end) !== bodyCrc) throw badBatch('its body is damaged');
+  if (sectionBytes > MAX_SECTION_BYTES) throw badBatch('it is beyond the size limit');
+  const sectionStart = offset + BATCH_HEADER_BYTES;
+  const end = sectionStart + sectionBytes;
+  if (end > bytes.length) throw badBatch('it ends inside its section');
+  if (crc32c(bytes, sectionStart, end) !== sectionCrc) throw badBatch('its section is damaged');
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
   checkSense(batch);
   if (isBulk(kind))
@@ -303,15 +306,15 @@ export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
   const count = index - batch.firstIndex + 1;
   if (batch.kind === 'noop') return encodeNoopBatch(batch, count);
-  const body = Buffer.from(batchSection(batch.bytes));
+  const section = Buffer.from(batchSection(batch.bytes));
   let end = 0;
   for (let left = count; left > 0; left--) {
-    const call = sessionHeaderAt(body, end);
+    const call = sessionHeaderAt(section, end);
     if (call !== null && call.count > left)
-      writeSessionHeader(body, end + ENTRY_HEADER_BYTES, { ...call, count: left });
-    end += ENTRY_HEADER_BYTES + entryLength(body, end);
+      writeSessionHeader(section, end + ENTRY_HEADER_BYTES, { ...call, count: left });
+    end += ENTRY_HEADER_BYTES + entryLength(section, end);
   }
-  return encodeBatch({ ...batch, count, body: body.subarray(0, end) });
+  return encodeBatch({ ...batch, count, section: section.subarray(0, end) });
 }
 
 /** Reads the entries of consecutive batches without copying them. The journal has verified the checksums. */

@@ -149,11 +149,11 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
     const call = { session: 3, key: 4, sequence: 2, firstOpen: 1, count };
     for (let entry = 0; entry < count; entry++)
       entries.append(new Uint8Array(random.integer(0, 9)), entry === 0 && random.integer(0, 2) === 0 ? call : null);
-    const body = entries.take().section;
+    const { section } = entries.take();
     const isNoop = random.integer(0, 40) === 0;
     const batch = isNoop
       ? encodeNoopBatch(place)
-      : encodeBatch({ ...place, kind: count === 2 ? 'synthetic' : 'command', count, body });
+      : encodeBatch({ ...place, kind: count === 2 ? 'synthetic' : 'command', count, section });
     firstIndex = lastIndex(batch) + 1;
     return batch;
   });

@@ -24,7 +24,7 @@ const command = (firstIndex: number, text: string): Batch =>
     firstIndex,
     timestampMillis: 1,
     count: 1,
-    body: encodeEntry(Buffer.from(text)),
+    section: encodeEntry(Buffer.from(text)),
   });
 
 const ask = (applier: Applier, index: number, query: string, until: number): Promise<Uint8Array> =>

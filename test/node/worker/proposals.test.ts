@@ -34,7 +34,7 @@ function inFlight(): { proposals: Proposals; settled: Settlement[] } {
 }
 
 const foreign = (term: number, firstIndex: number): Batch =>
-  encodeBatch({ kind: 'command', term, firstIndex, timestampMillis: 1, count: 1, body: encodeEntry(command) });
+  encodeBatch({ kind: 'command', term, firstIndex, timestampMillis: 1, count: 1, section: encodeEntry(command) });
 
 const codes = (settled: readonly Settlement[]): (string | number)[] =>
   settled.map((settlement) => (settlement.kind === 'failed' ? settlement.error.code : settlement.firstIndex));

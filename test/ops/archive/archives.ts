@@ -31,13 +31,13 @@ export function temporaryArchive(key: ArchiveKey | null = null) {
 export const batchesOf = (firstIndex: number, lastIndex: number, millisOf = (index: number) => 1000 * index): Batch[] =>
   Array.from({ length: lastIndex - firstIndex + 1 }, (_, offset) => {
     const index = firstIndex + offset;
-    const body = encodeEntry(Buffer.from(`command ${index}`));
+    const entries = encodeEntry(Buffer.from(`command ${index}`));
     return encodeBatch({
       kind: 'command',
       term: 1,
       firstIndex: index,
       count: 1,
       timestampMillis: millisOf(index),
-      body,
+      section: entries,
     });
   });

@@ -11,8 +11,8 @@ import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 const KIBIBYTE = 1024;
 
 const batchAt = (firstIndex: number, bytes = 10): Batch => {
-  const body = encodeEntry(Buffer.alloc(bytes, firstIndex));
-  return encodeBatch({ kind: 'command', term: 2, firstIndex, count: 1, timestampMillis: 0, body });
+  const entries = encodeEntry(Buffer.alloc(bytes, firstIndex));
+  return encodeBatch({ kind: 'command', term: 2, firstIndex, count: 1, timestampMillis: 0, section: entries });
 };
 const indexesOf = (batches: readonly Batch[]): number[] => batches.map(({ firstIndex }) => firstIndex);
 

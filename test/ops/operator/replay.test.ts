@@ -26,8 +26,8 @@ const COVERED = 4;
 const increments = Array.from({ length: INCREMENTS }, (_, at) => {
   const entries = new EntryWriter();
   entries.append(encodeCommand([Buffer.from('incr'), Buffer.from('n')]));
-  const { count, section: body } = entries.take();
-  return encodeBatch({ kind: 'command', term: 1, firstIndex: 2 + at, timestampMillis: 1, count, body });
+  const { count, section } = entries.take();
+  return encodeBatch({ kind: 'command', term: 1, firstIndex: 2 + at, timestampMillis: 1, count, section });
 });
 
 /** The snapshot that the state machine itself makes after the entry COVERED. */
