@@ -70,8 +70,8 @@ export async function* checkedBlocks(
 }
 
 export class WrongHash extends ScriptoriumError {
-  constructor() {
-    super('CORRUPT', 'a copy of an object does not match its hash; a retry reads another');
+  constructor(what = 'it') {
+    super('CORRUPT', `${what} does not match its hash`);
   }
 }
 

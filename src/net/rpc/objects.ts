@@ -188,7 +188,8 @@ export async function* piecesOfObject(
   } catch (cause) {
     if (alone === undefined && !(cause instanceof WrongHash)) throw cause;
     suspects.set(id, alone === undefined ? 0 : turn + 1);
-    throw new WrongHash(); // what one scribe lacks is not gone
+    // Whatever one source alone has said: what it lacks is not gone.
+    throw new WrongHash(`a copy of object ${id} on ${sources.map(({ address }) => address).join(' or ')}`);
   }
 }
 

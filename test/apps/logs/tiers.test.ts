@@ -153,32 +153,39 @@ test('logs that are written in turn keep few extents, in few packs', async (cont
 });
 
 describe('appends of a few KiB', () => {
-  const names = Array.from({ length: 64 }, (_, number) => `log-${number}`);
-  const recordOf = (name: string, round: number) => Buffer.alloc(4000, `${name}:${round};`);
-  const appendToAll = ({ logs }: PackedLogs, round: number) =>
-    Promise.all(names.map((name) => logs.log(name).append(recordOf(name, round))));
+  const recordOf = (log: number, round: number) => Buffer.alloc(12_000, `${log}:${round};`);
+  const appendTo = async ({ logs }: PackedLogs, length: number, rounds: number): Promise<void> => {
+    for (let round = 0; round < rounds; round++)
+      await Promise.all(Array.from({ length }, (_, log) => logs.log(`${log}`).append(recordOf(log, round))));
+  };
 
-  test('pass the tails by while their client is busy, and are merged on the scribes', async (context) => {
+  test('pass the tails by while a busy client scatters them, and are merged on the scribes', async (context) => {
     const world = new PackedLogs(context, 8 * 2 ** 20);
-    for (let round = 0; round < 40; round++) await appendToAll(world, round);
+    await appendTo(world, 750, 9);
     assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
     await world.pass(5000);
-    const query = encodeRead({ log: 'log-7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
-    assert.ok(decodePackedPage(await world.ask(query))!.extents.length < 8);
+    const query = encodeRead({ log: '7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
+    assert.ok(decodePackedPage(await world.ask(query))!.extents.length <= 2);
     assert.ok(world.packs.sentBytes < world.catalog.storedBytes / 20);
     assert.deepEqual(
-      (await readAll(world.logs.log('log-7'))).map(({ text }) => text),
-      Array.from({ length: 40 }, (_, round) => recordOf('log-7', round).toString()),
+      (await readAll(world.logs.log('7'))).map(({ text }) => text),
+      Array.from({ length: 9 }, (_, round) => recordOf(7, round).toString()),
     );
-    for (let round = 0; round < 8; round++) await world.logs.log('quiet').append(recordOf('quiet', round));
+    for (let log = 0; log < 12; log++) await world.logs.log(`quiet-${log}`).append(recordOf(log, 0));
     assert.ok(world.catalog.tailBytes > 0);
   });
 
+  test('to fewer logs stay in memory for their followers', async (context) => {
+    const world = new PackedLogs(context, 8 * 2 ** 20);
+    await appendTo(world, 100, 10);
+    assert.equal(world.catalog.tailBytes, world.catalog.storedBytes);
+  });
+
   test('wait while merging is far behind, but only for a few packs', async (context) => {
-    const world = new PackedLogs(context, 256 * 1024);
-    for (let round = 0; round < 3; round++) await appendToAll(world, round);
+    const world = new PackedLogs(context, 2 ** 20);
+    await appendTo(world, 750, 1);
     await world.pass(5000);
-    for (let round = 3; round < 20; round++) await appendToAll(world, round);
+    await appendTo(world, 750, 5);
     world.packs.disturb = (call) => (call === 'write' ? pause(500) : undefined);
     await world.pass(300);
     assert.equal(world.packer.admit(1), null);
@@ -188,6 +195,19 @@ describe('appends of a few KiB', () => {
     assert.equal(world.packer.admit(1), null);
     assert.notDeepEqual(world.catalog.writing, [], 'merging goes on');
   });
+});
+
+test('a log with very many extents is restored, and has them moved', async (context) => {
+  const world = new PackedLogs(context, 8 * 2 ** 20);
+  const texts = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(at % 2 === 0 ? 9 : 17_000));
+  await Promise.all(texts.map((text) => world.logs.log('a').append(Buffer.from(text))));
+  world.failOver();
+  await world.pass(5000);
+  assert.equal(world.catalog.tailBytes, 0);
+  assert.deepEqual(
+    (await readAll(world.logs.log('a'))).map(({ text }) => text),
+    texts,
+  );
 });
 
 test('a quiet log does not keep the packs of a busy one', async (context) => {

@@ -13,16 +13,7 @@ import {
   type ProposeOptions,
   ScriptoriumError,
 } from '../../../service.ts';
-import {
-  bodyBytesOf,
-  isInBody,
-  MAX_RECORD_BYTES,
-  MAX_STORED_BYTES,
-  MIN_BODY_BYTES,
-  MIN_SHARED_BYTES,
-  tooLarge,
-  writeToBody,
-} from '../format/body.ts';
+import { bodyBytesOf, isInBody, MAX_RECORD_BYTES, MAX_STORED_BYTES, tooLarge, writeToBody } from '../format/body.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import { isJson } from '../format/json.ts';
 import {
@@ -35,6 +26,7 @@ import {
   STATUS,
 } from '../format/operations.ts';
 import { STREAM_STATUS } from '../format/streams.ts';
+import { BodyChoice } from './body-choice.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -70,8 +62,6 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 const MAX_COMMAND_BYTES = 1_040_000;
 /** What an append takes to say where its records are, if it is small enough to share a command. */
 const PLACE_BYTES = 14;
-/** While commands are this large on average, their callers want throughput. Before, followers get records sooner from memory. */
-const BUSY_BYTES = 128 * 1024;
 const MAX_PLAIN_LOGS = 65_536;
 
 function writerFor(expectedBytes: number): Pooled {
@@ -87,8 +77,7 @@ export class Sender {
   /** Logs that were no JSON streams at the last large append. The state machine cannot check a body, so for others, this does. */
   readonly #plainLogs = new Set<string>();
   #lastBytes = 256;
-  /** Of the last few commands, with their bodies. */
-  #meanBytes = 0;
+  readonly #bodies = new BodyChoice();
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
@@ -124,7 +113,7 @@ export class Sender {
       isAppend && !isInBody(operation.records)
         ? bodyBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
         : 0;
-    if (isAppend && bytes >= (this.#meanBytes < BUSY_BYTES ? MIN_BODY_BYTES : MIN_SHARED_BYTES)) {
+    if (isAppend && this.#bodies.takes(operation.log, bytes)) {
       this.#addWithBody(operation, operation.records as readonly Uint8Array[], bytes, waiting);
       return;
     }
@@ -168,7 +157,7 @@ export class Sender {
       );
       if (body !== null) pool.give(body.memory);
       this.#lastBytes = writer.length;
-      this.#meanBytes += (writer.length + (body?.writer.length ?? 0) - this.#meanBytes) / 4;
+      this.#bodies.sent(writer.length + (body?.writer.length ?? 0));
       const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);

@@ -8,10 +8,8 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 
 const { flag, list, struct, u8, u32 } = codec;
 
-/** An append of this size always travels in a body, and stays there. */
+/** An append of this size always travels in a body, and stays there. A smaller one is merged with others later. */
 export const MIN_BODY_BYTES = 16 * 1024;
-/** One of this size does if others share the body, and is merged later. Below it, an extent for each costs more than it saves. */
-export const MIN_SHARED_BYTES = 2 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** The dead letter of a record is a little longer. */
 export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;

@@ -15,6 +15,7 @@ import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES, type BlobId } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
+import { WrongHash } from '../../../wire/checked-blocks.ts';
 import type { ObjectId, Proof } from '../../../wire/objects.ts';
 import type { PackAssembler } from './assembler.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
@@ -30,6 +31,9 @@ const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 const ROUND_MILLIS = 5000;
 
 const indexOf = ({ proven }: ListedObject): number => proven?.snapshot.id.index ?? 0;
+
+/** After a wrong hash, another copy may still be right. */
+const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
 
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly access: Access;
@@ -113,7 +117,7 @@ export class BlobRepair {
     // What its holders no longer have was deleted meanwhile.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const heard = Math.min(answers.length, described.answers.length);
-    this.hasCaughtUp = 2 * heard >= links.length && hasPacks && failures.every(isCorrupt);
+    this.hasCaughtUp = 2 * heard >= links.length && hasPacks && failures.every(isLost);
     if (heard > 0 && heard === links.length && hasPacks && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();

@@ -8,6 +8,8 @@ import type { Ledger } from './ledger.ts';
 const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
 const MAX_PACKED = 32;
+/** Of one call. They lie on the stack. */
+const MAX_ARGUMENTS = 1024;
 const NONE: readonly number[] = [];
 
 /** The list that was unpacked last. One log is worked on at a time. */
@@ -122,9 +124,10 @@ export class Extents {
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
-    const after = numbers.splice(start * FIELDS).slice((end - start) * FIELDS);
-    for (const number of added) numbers.push(number);
-    for (const number of after) numbers.push(number);
+    // One pack may move thousands of extents of a log, so the others are not touched one by one.
+    numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added.slice(0, MAX_ARGUMENTS));
+    for (let at = MAX_ARGUMENTS; at < added.length; at += MAX_ARGUMENTS)
+      numbers.splice(start * FIELDS + at, 0, ...added.slice(at, at + MAX_ARGUMENTS));
     this.#length = numbers.length / FIELDS;
     this.#stored = numbers.length > MAX_PACKED * FIELDS ? numbers : packNumbers(numbers);
   }
