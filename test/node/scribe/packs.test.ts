@@ -77,11 +77,11 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     return { livePacks: async () => NO_CATALOG, stop: own.close };
   };
   const assemble: PackStore['assemble'] = (id, plans) => own.assemble(id, plans);
-  const startWorker = async (): Promise<Client> => {
+  const startWorker = async (service = owner): Promise<Client> => {
     writeFileSync(pathOf('machine.mjs'), MACHINE);
     const worker = await rig.startWorker('w', {
       ...TIMING,
-      services: { owner },
+      services: { owner: service },
       machine: { module: pathToFileURL(pathOf('machine.mjs')) },
     });
     const client = await Client.connect({ workers: [worker.address] });
@@ -457,7 +457,7 @@ const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8
     plan.check(expected);
   });
 
-describe('packs that scribes assemble', { concurrency: true }, () => {
+describe('packs that scribes make from their log', { concurrency: true }, () => {
   test('have the bytes of commands and packs in any order, and a scribe that was down follows their plan later', async (context) => {
     const { all, on, nodes, start, startWorker, shows, assemble, fileOf } = await startScribes(context);
     const client = await startWorker();
@@ -500,6 +500,24 @@ describe('packs that scribes assemble', { concurrency: true }, () => {
     rmSync(fileOf(2, 1));
     closeSync(writer);
     assert.deepEqual([error.code, error.message.includes(nodes[2]!.address)], ['CORRUPT', false]);
+  });
+
+  test('show in the status while their bodies cannot be kept, which is tried again', async (context) => {
+    const { contacts, nodes, shows, startWorker, pathOf } = await startScribes(context, 1);
+    const bodies = { packBytes: 2 ** 20, packMillis: 60_000 };
+    const client = await startWorker(() => ({ bodies, livePacks: async () => NO_CATALOG }));
+    await client.ready({ deadlineMillis: 60_000 });
+    await client.propose(Buffer.from('x'), { body: SMALL });
+    const obstacle = pathOf('s0/blobs/0000000000000001.index');
+    mkdirSync(obstacle, { recursive: true });
+    await assert.rejects(takeSnapshot(contacts), /keep the bodies/);
+    assert.match(
+      await until('the error', () => nodes[0]!.status().packs.compactionError ?? undefined),
+      /is a directory/,
+    );
+    rmSync(obstacle, { recursive: true });
+    await shows({ compactionError: null });
+    assert.ok(readFileSync(obstacle).length > 0);
   });
 
   test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {

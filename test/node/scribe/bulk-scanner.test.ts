@@ -1,0 +1,80 @@
+/** Which bodies of a real journal become parts of packs, and when they no longer need the log. */
+import assert from 'node:assert/strict';
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { BulkScanner } from '../../../src/node/scribe/blobs/bulk-scanner.ts';
+import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
+import { BULK_HEADROOM_BYTES, encodeBulkInPlace, STUB_BYTES } from '../../../src/wire/batch/batch.ts';
+import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../src/wire/blob.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { freshJournal, IDENTITY, TestJournal } from '../../storage/temporary.ts';
+
+/** Each body has a pack of its own, whose id is its index. */
+function bodyAt(index: number): Uint8Array {
+  const pieces = encodePieces([Buffer.alloc(BLOB_BLOCK_BYTES, index)]);
+  const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
+  toggleSalt(pieceIn(content).sums, index, 0);
+  const at = { term: 1, firstIndex: index, timestampMillis: 1 };
+  return encodeBulkInPlace('body', at, { pack: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
+}
+
+async function threeBodies(context: TestContext) {
+  const directory = temporaryDirectory();
+  const { journal: writer } = await freshJournal(directory);
+  for (const index of [1, 2, 3]) writer.append(bodyAt(index));
+  await writer.close(); // or reads would come from its memory
+  const opened = await TestJournal.open(directory);
+  const { journal } = opened;
+  context.after(() => journal.close());
+  const open = () => BlobFiles.open(directory, IDENTITY.clusterId);
+  const files = await open();
+  const scanner = new BulkScanner({
+    journal,
+    files,
+    reached: () => 3,
+    has: () => true,
+    wants: () => true,
+    planned() {},
+  });
+  /** The packs that a restart finds without the log. */
+  const saved = async () => (await open()).ids.toSorted();
+  return { directory, opened, journal, files, scanner, saved };
+}
+
+test('bodies that the start of the log skips are not taken, though the journal still has them', async (context) => {
+  const { scanner, files } = await threeBodies(context);
+  await scanner.scan(1);
+  scanner.skipTo(2);
+  await scanner.scan();
+  assert.deepEqual(files.ids, [1, 3]);
+});
+
+test('a body with a damaged stub needs the log until it is repaired, and is kept then', async (context) => {
+  const { opened, journal, files, scanner, saved } = await threeBodies(context);
+  const { segment, position } = journal.findBulk(0, 2, 2)!;
+  const [path] = files.kept.pathsOf(segment);
+  const bytes = readFileSync(path).subarray(0, position + STUB_BYTES);
+  writeFileSync(path, bytes.fill(0, position), { flag: 'r+' });
+  await scanner.scan();
+  await assert.rejects(scanner.keep(), { code: 'CORRUPT' });
+  assert.deepEqual([scanner.needsLog(3), await saved()], [true, [1, 3]]);
+  await opened.durable(journal.repair(bodyAt(2)));
+  await scanner.keep();
+  assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 2, 3]]);
+  const { data } = pieceIn(await files.read([{ id: 2, block: 0, blocks: 1 }]).finally(() => files.close()));
+  assert.ok(Buffer.alloc(BLOB_BLOCK_BYTES, 2).equals(data));
+});
+
+test('bodies need the log while their index cannot be saved, which is tried again', async (context) => {
+  const { directory, scanner, saved } = await threeBodies(context);
+  const obstacle = join(directory, 'blobs', '0000000000000001.index');
+  mkdirSync(obstacle, { recursive: true });
+  await scanner.scan();
+  await scanner.keepIfDue(); // nothing is due yet
+  await assert.rejects(scanner.keep(), /is a directory/);
+  assert.ok(scanner.needsLog(3));
+  rmdirSync(obstacle);
+  await scanner.keepIfDue();
+  assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 2, 3]]);
+});
