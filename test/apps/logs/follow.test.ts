@@ -1,10 +1,12 @@
 /** Readers that wait, against a state machine and its server in this process. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import type { NamedRecord } from '../../../src/apps/logs/client/prefix-follower.ts';
 import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
+import { PART_BYTES } from '../../../src/apps/logs/format/packed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { EXPIRY, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { KEEP_ALL } from '../../../src/apps/logs/format/tiers.ts';
@@ -223,4 +225,25 @@ test('with onGap, a follower of a prefix hears of a log that was made again whil
   const record = await next(logs.follow({ after, onGap: (log, { code }) => gaps.push(`${log} ${code}`) }));
   assert.deepEqual([gaps, placeOf(record)], [['a LOG_DELETED'], 'a:1']);
   await assert.rejects(logs.follow({ after: [{ log: 'a' }] as never }).next(), { code: 'BAD_OPTION' });
+});
+
+test('waiting followers of a log and of a prefix get a record that is too long for a page', async (context) => {
+  const { logs, service, server } = new LocalLogs();
+  // The followers of this client are too many for a waiting read each.
+  const crowded = new NamedLogs(service);
+  const stop = new AbortController();
+  context.after(() => {
+    stop.abort();
+    server.stop();
+  });
+  const { signal } = stop;
+  for (let at = 0; at < 200; at++) void crowded.log(`idle-${at}`).follow({ signal }).next();
+  const log = logs.log('a');
+  const follows = [log.follow(), crowded.log('a').follow(), logs.follow({ prefix: 'a' })];
+  for (const record of [BYTE, randomBytes(PART_BYTES + 1), BYTE]) {
+    const waiting = Promise.all(follows.map(next));
+    await turn();
+    await log.append(record);
+    for (const { bytes } of await waiting) assert.ok(record.equals(bytes));
+  }
 });

@@ -1,12 +1,18 @@
 /** What the conformance suite does not ask: extensions, the Node client on the same logs, snapshots, and failures. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer } from '@durable-streams/client';
 import fc from 'fast-check';
 import { isJson, joinMessages, splitMessages } from '../../../src/apps/logs/format/json.ts';
+import { PART_BYTES } from '../../../src/apps/logs/format/packed-page.ts';
+import { QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { STREAM_STATUS } from '../../../src/apps/logs/format/streams.ts';
 import { Producers } from '../../../src/apps/logs/state/producers.ts';
+import { StreamStore } from '../../../src/apps/streams/store.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { LocalLogs } from '../logs/local-logs.ts';
 import { JSON_TYPE, localStreams, producer, TEXT } from './local-streams.ts';
 
 const BYTES = { 'content-type': 'application/octet-stream' };
@@ -271,3 +277,32 @@ test('JSON is what JSON.parse takes, however deep it is', () => {
   );
   assert.equal(isJson(Uint8Array.of(0x22, 0xff, 0x22)), false);
 });
+
+for (const [way, hasTickets, waitMillis] of [
+  ['from the scribes', true, 0],
+  ['from the worker', false, 0],
+  ['live', true, 1000],
+] as const)
+  test(`however many read a long record ${way}, only two fetch it at a time`, async () => {
+    const { logs, service, packs } = new LocalLogs();
+    const record = randomBytes(PART_BYTES + 1);
+    await logs.log('s').append(record);
+    let release = (): void => {};
+    const released = new Promise<void>((resolve) => (release = resolve));
+    packs.disturb = () => released;
+    let parts = 0;
+    const store = new StreamStore({
+      ...service,
+      ...(hasTickets && { readRanges: packs.readRanges }),
+      read(query, options) {
+        if (query[0] === QUERY.part) parts++;
+        return service.read(query, options);
+      },
+    });
+    const pages = Array.from({ length: 5 }, () => store.page('s', 1, 1, waitMillis, { isAborted: false }));
+    await turn();
+    // The worker is asked for one part after the other, and the scribes for both at once.
+    assert.deepEqual([parts, packs.ticketsRead], way === 'from the scribes' ? [0, 4] : [2, 0]);
+    release();
+    for (const { records } of await Promise.all(pages)) assert.ok(record.equals(records[0]!.bytes));
+  });
