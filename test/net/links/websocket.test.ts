@@ -4,6 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { after, describe, it, test } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 import * as ws from 'ws';
 import { NativeFramings } from '../../../src/net/links/transport/native-framing.ts';
 import {
@@ -96,9 +97,9 @@ function conversation(random: Random, isMasked: boolean): Buffer {
   return Buffer.concat([...frames, Buffer.alloc(MAX_BYTES + 16)]);
 }
 
-function readByOracle(bytes: Buffer, isMasked: boolean): Event[] {
+function readByOracle(bytes: Buffer, isMasked: boolean, maxPayload = MAX_BYTES): Event[] {
   const events: Event[] = [];
-  const receiver = new Receiver({ isServer: isMasked, maxPayload: MAX_BYTES, skipUTF8Validation: true });
+  const receiver = new Receiver({ isServer: isMasked, maxPayload, skipUTF8Validation: true });
   receiver.on('message', (data: Buffer, isBinary: boolean) => events.push(isBinary ? ['message', data] : ['text']));
   receiver.on('ping', (data: Buffer) => events.push(['ping', data]));
   receiver.on('pong', () => events.push(['pong']));
@@ -188,6 +189,35 @@ describe('WebSocket frames', () => {
         const payload = NOISE.subarray(0, length);
         assert.deepEqual(readByOracle(wholeFrame(BINARY, payload, isMasked), isMasked), [['message', payload]]);
       }
+  });
+
+  it('may be received partly at their destination, which is never in a message that was given away', () => {
+    for (let seed = 0; seed < 8; seed++) {
+      const [random, isMasked] = [new Random(seed), seed % 2 === 0];
+      // Whole messages, and one in fragments with a ping and a pong between them.
+      const frames = [0x82, 0x82, 0x02, 0x89, 0x00, 0x8a, 0x80, 0x82].map((first) => {
+        const length = first > 0x88 ? 125 : random.pick([100_001, 2 ** 17, 2 ** 19]);
+        return frame(random, first, Buffer.alloc(length, NOISE.subarray(random.integer(0, 1000))), isMasked);
+      });
+      const bytes = Buffer.concat(frames);
+      const events: Event[] = [];
+      const reader = new FrameReader(
+        recordingIn(events, (it) => events.push(it)),
+        isMasked,
+        bytes.length,
+      );
+      let directReads = 0;
+      for (let at = 0; at < bytes.length; ) {
+        const into = (random.chance(0.7) && reader.destination) || PIECE;
+        const length = bytes.copy(into, 0, at, at + random.integer(1, random.pick([16, 50_000, 2 ** 20])));
+        reader.read(into, length);
+        PIECE.fill(0xee);
+        if (into !== PIECE) directReads++;
+        at += length;
+      }
+      assert.ok(directReads > 0, `seed ${seed} has no destination`);
+      assert.ok(isDeepStrictEqual(events, readByOracle(bytes, isMasked, bytes.length)), `seed ${seed}`);
+    }
   });
 
   it('never reuses the memory of a message that covers all of it', () => {
