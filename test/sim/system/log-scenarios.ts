@@ -190,8 +190,13 @@ export async function keptSegments(world: World): Promise<void> {
   const bound = 1.25 * KEPT.records * KEPT.recordBytes + SEGMENT_BYTES / 2;
   const used = () => cluster.scribes.map((scribe) => cluster.diskOf(scribe).fileBytes);
   demand(await world.until(60_000, () => Math.max(...used()) <= bound), 'never-compacted', () => `${used()} bytes`);
-  await world.sleep(20_000);
   const survivor = random.pick([absent, unlucky]);
+  // Its status knows nothing of rot that it has not read yet. If it never gets whole, the read below tells what is lost.
+  await world.until(20_000, () => {
+    const packs = survivor.node?.status().packs;
+    const hasAll = packs !== undefined && packs.held >= KEPT.records && packs.missing + packs.damaged === 0;
+    return hasAll && !keptOn(cluster, survivor).some(({ isCorrupt }) => isCorrupt);
+  });
   for (const scribe of cluster.scribes.filter((it) => it !== survivor))
     for (const file of [...keptOn(cluster, scribe), ...packsOn(cluster, scribe).map(([, it]) => it)])
       file.bytes.fill(0);
