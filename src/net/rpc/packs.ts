@@ -7,10 +7,11 @@ import { encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
 import type { BlobCall, ListedPack } from '../../wire/blob-protocol.ts';
 import { blocksTouchedBy, deadBy, MAX_PACK_BYTES, NO_CATALOG, type PackCatalog, rangesIn } from '../../wire/pack.ts';
 import { MAX_PLAN_BYTES, walkPlan } from '../../wire/pack-plan.ts';
+import { blocksOf, TICKET } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
 import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.ts';
-import { ask, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
-import { ReadWindow, TicketIssuer } from './tickets.ts';
+import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
+import { ReadWindow, redeem, TicketIssuer } from './tickets.ts';
 
 export interface PackStore {
   /**
@@ -87,6 +88,15 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
   });
 }
 
+/** Small reads that begin together share one request, up to so many blocks. */
+const GATHERED_BLOCKS = { each: 32, all: 256 };
+
+interface GatheredReads {
+  readonly ranges: PackRange[];
+  blocks: number;
+  readonly found: Promise<readonly Uint8Array[]>;
+}
+
 class ScribePacks implements PackStore {
   readonly #logPlan: LogPlan;
   readonly #members: PackMembers;
@@ -95,6 +105,7 @@ class ScribePacks implements PackStore {
   readonly #reads: Peers;
   readonly #window = new ReadWindow();
   readonly #tickets = new TicketIssuer();
+  #gathered: GatheredReads | null = null;
 
   constructor(access: Access, members: PackMembers, logPlan: LogPlan) {
     this.#logPlan = logPlan;
@@ -138,6 +149,8 @@ class ScribePacks implements PackStore {
     if (length === 0) return new Uint8Array(0);
     const range = { pack: id, offset, length };
     const { block, blocks } = blocksTouchedBy(range);
+    const found = blocks > GATHERED_BLOCKS.each ? undefined : await this.#gather(range, blocks);
+    if (found !== undefined) return Buffer.from(found); // a view would keep the others' bytes too
     const reads: Promise<Uint8Array>[] = [];
     for (let done = 0; done < blocks; done += MAX_PIECE_BLOCKS)
       reads.push(this.#readBlocks(id, block + done, Math.min(MAX_PIECE_BLOCKS, blocks - done)));
@@ -159,6 +172,31 @@ class ScribePacks implements PackStore {
   close(): void {
     this.#writes.close();
     this.#reads.close();
+  }
+
+  /** Resolves with nothing if the range is to be read alone, which also tells what is wrong with it. */
+  async #gather(range: PackRange, blocks: number): Promise<Uint8Array | undefined> {
+    if (this.#gathered === null || this.#gathered.blocks + blocks > GATHERED_BLOCKS.all) {
+      const ranges: PackRange[] = [];
+      const found = Promise.resolve().then(() => {
+        if (this.#gathered?.ranges === ranges) this.#gathered = null;
+        return ranges.length === 1 ? [] : this.#readRanges(ranges).catch(() => []);
+      });
+      this.#gathered = { ranges, blocks: 0, found };
+    }
+    this.#gathered.blocks += blocks;
+    const count = this.#gathered.ranges.push(range);
+    return (await this.#gathered.found)[count - 1];
+  }
+
+  #readRanges(ranges: readonly PackRange[]): Promise<readonly Uint8Array[]> {
+    return this.#window.run(blocksOf(ranges), async () => {
+      const encoded = await this.ticketFor(ranges);
+      if (encoded === null) return [];
+      const ticket = TICKET.decode(encoded);
+      const scribes = this.#reads.at(ticket.scribes.map(({ address }) => address));
+      return rangesIn(await askAny(scribes, 'ranges of packs', 1, (scribe) => redeem(ticket, scribe)), ranges);
+    });
   }
 
   #readBlocks(id: number, block: number, blocks: number): Promise<Uint8Array> {

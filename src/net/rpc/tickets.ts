@@ -51,6 +51,14 @@ export class TicketIssuer {
   }
 }
 
+/** Resolves with the checked piece, in the frame in which it came. `scribe` must be one of the ticket's. */
+export async function redeem({ ranges, scribes }: Ticket, scribe: Peer): Promise<Uint8Array> {
+  const { mac } = scribes.find(({ address }) => address === scribe.address)!;
+  const { piece } = await ask(scribe, { kind: 'readRanges', ranges, mac }, 'blobPiece');
+  checked(pieceIn(piece, blocksOf(ranges)), 'its reply');
+  return piece;
+}
+
 /** Reads under way are kept below what one scribe takes on one link. A small one counts as MIN_READ_BLOCKS. */
 const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
@@ -89,26 +97,19 @@ export class TicketReader {
     this.#peers = new Peers(access);
   }
 
-  /** Resolves with the checked piece, in the frame in which it came. No scribe is asked once `isWanted` returns false. */
-  async read({ ranges, scribes }: Ticket, isWanted: () => boolean): Promise<Uint8Array> {
-    const blocks = blocksOf(ranges);
-    const macs = new Map(scribes.map(({ address, mac }) => [address, mac]));
-    const peers = this.#peers.at([...macs.keys()]);
+  /** See `redeem`. No scribe is asked once `isWanted` returns false. */
+  async read(ticket: Ticket, isWanted: () => boolean): Promise<Uint8Array> {
+    const peers = this.#peers.at([...new Set(ticket.scribes.map(({ address }) => address))]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
       if (!isWanted()) throw new ScriptoriumError('CLOSED', 'nobody waits for these ranges any more');
-      const call = { kind: 'readRanges', ranges, mac: macs.get(scribe.address)! } as const;
       this.#asked.push(scribe);
-      const { piece } = await ask(scribe, call, 'blobPiece').finally(() =>
-        this.#asked.splice(this.#asked.indexOf(scribe), 1),
-      );
-      checked(pieceIn(piece, blocks), 'its reply');
-      return piece;
+      return await redeem(ticket, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(scribe), 1));
     };
     this.#reading++;
     this.#closeWhenIdle();
     try {
       await this.#reach(peers);
-      return await this.#window.run(blocks, () =>
+      return await this.#window.run(blocksOf(ticket.ranges), () =>
         askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, SECOND_SCRIBE_MILLIS),
       );
     } finally {

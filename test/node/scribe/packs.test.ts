@@ -21,7 +21,7 @@ import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { Quorums } from '../../../src/index.ts';
 import { awaitPassedOn, openPackStore } from '../../../src/net/rpc/packs.ts';
-import { ask, withPeers } from '../../../src/net/rpc/peers.ts';
+import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
@@ -152,6 +152,17 @@ describe('packs on scribes', { concurrency: true }, () => {
     same(await on([0]).read(7, 0, LARGE.length), LARGE);
     await assert.rejects(store.read(7, LARGE.length, BLOB_BLOCK_BYTES), { code: 'CORRUPT' });
     await assert.rejects(store.read(8, 0, 1), { code: 'RANGE_GONE' });
+  });
+
+  test('small reads that begin together share a request, and one that fails leaves the others alone', async (context) => {
+    const store = (await startScribes(context, 1)).on([0]);
+    await store.write(77, [LARGE]);
+    const { mock } = context.mock.method(Peer.prototype, 'call');
+    const readAll = () =>
+      Promise.all([9, 70_000, 5].map(async (at) => same(await store.read(77, at, 99), LARGE.subarray(at, at + 99))));
+    await readAll();
+    assert.ok(!mock.calls.some(({ arguments: [call] }) => call.kind === 'readBlob' && call.id === 77));
+    await Promise.all([readAll(), assert.rejects(store.read(78, 0, 1), { code: 'RANGE_GONE' })]);
   });
 
   test('each copy is damaged in another block: the pack is read whole, and all are repaired', async (context) => {
