@@ -38,7 +38,7 @@ export class NewFile {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    return this.#explained(async () => {
+    return explained(this.#temporary, async () => {
       for (let done = 0; done < bytes.length; ) {
         const part = bytes.subarray(done, done + STAGE_BYTES - this.#stagedBytes);
         this.#stage.set(part, this.#stagedBytes);
@@ -51,7 +51,7 @@ export class NewFile {
 
   /** Replaces any file of that name. */
   finish(path: string): Promise<void> {
-    return this.#explained(async () => {
+    return explained(path, async () => {
       await this.#writeStage();
       if (this.#isAllocated) await this.#file?.truncate(this.#writtenBytes);
       await this.#file?.datasync();
@@ -94,11 +94,9 @@ export class NewFile {
       return 0;
     }
   }
-
-  #explained(work: () => Promise<void>): Promise<void> {
-    return making(this.#temporary, work());
-  }
 }
+
+const explained = (path: string, work: () => Promise<void>): Promise<void> => making(path, work());
 
 /** Makes the names in the directory `path` survive a crash. */
 export async function syncFolder(path: string): Promise<void> {

@@ -65,7 +65,7 @@ export class LogServer implements Service {
         const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => bodyRecordsOf(it) ?? []);
         checkBody(appends, body);
         for (const { runs } of appends)
-          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#packer.expectSmall(bytes);
+          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#packer.expectSmall(1);
       },
     };
     this.#pages = new PageReader(host.packs, host.barrier);

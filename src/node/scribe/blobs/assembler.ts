@@ -28,6 +28,8 @@ const MAX_WAITING = 256;
 /** So much of the log, or of packs, is read at a time. */
 const READ_BYTES = 1024 * 1024;
 
+type PackCopy = PackRange & Pick<Copy, 'to'>;
+
 /** See `Journal.read`. */
 type ReadLog = (from: Index, maxBytes: number, memory?: Uint8Array) => Promise<Uint8Array>;
 
@@ -91,11 +93,11 @@ export class PackAssembler {
     const [memory, scratch] = [this.#pool.take(length), this.#pool.take(MAX_BATCH_BYTES)];
     try {
       const pack = memory.subarray(0, length).fill(0, size);
-      const [commands, packs, checks]: [Copy[], Copy[], (() => boolean)[]] = [[], [], []];
+      const [commands, packs, checks]: [Copy[], PackCopy[], (() => boolean)[]] = [[], [], []];
       walkPlan(plan, {
         literal: (bytes, to) => pack.set(bytes, to),
         command: (copy) => commands.push(copy),
-        pack: (copy) => packs.push(...inReads(copy)),
+        pack: (copy) => addInReads(copy, packs),
         check: (start, end, expected) => checks.push(() => crc32c(pack, start, end) === expected),
       });
       if (commands.some(({ source }) => source >= index)) throw mismatch();
@@ -119,8 +121,8 @@ export class PackAssembler {
     }
   }
 
-  async #copyPacks(copies: readonly Copy[], pack: Uint8Array, scratch: Uint8Array): Promise<void> {
-    for (const spans of readsOf(spansOf(copies.map((copy) => ({ ...copy, pack: copy.source }))))) {
+  async #copyPacks(copies: readonly PackCopy[], pack: Uint8Array, scratch: Uint8Array): Promise<void> {
+    for (const spans of readsOf(spansOf(copies))) {
       const touched = spans.map(blocksTouchedBy);
       const memory = alignedIn(scratch, pieceBytesOf(blocksOfAll(touched)));
       const found = rangesIn(await this.#keeper.files.read(touched, memory), spans);
@@ -136,14 +138,14 @@ const mismatch = (): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', 'the plan of a pack names other bytes than this disk has there');
 
 /** `bytes` begin at the offset `start` of the source. */
-function place({ offset, length, to }: Copy, bytes: Uint8Array, start: number, pack: Uint8Array): void {
+function place({ offset, length, to }: Omit<Copy, 'source'>, bytes: Uint8Array, start: number, pack: Uint8Array): void {
   if (offset - start + length > bytes.length) throw mismatch();
   pack.set(bytes.subarray(offset - start, offset - start + length), to);
 }
 
-function* inReads({ source, offset, length, to }: Copy): Generator<Copy, void> {
+function addInReads({ source, offset, length, to }: Copy, copies: PackCopy[]): void {
   for (let done = 0; done < length; done += READ_BYTES)
-    yield { source, offset: offset + done, length: Math.min(READ_BYTES, length - done), to: to + done };
+    copies.push({ pack: source, offset: offset + done, length: Math.min(READ_BYTES, length - done), to: to + done });
 }
 
 /** Each read has little more than twice READ_BYTES at most. */

@@ -40,7 +40,8 @@ export class PackBuilder {
   #contentBytes = 0;
   #bytes = 0;
   #entryBytes = 0;
-  #extents = 0;
+  /** How many it reads or writes. */
+  extents = 0;
 
   /** `isLocal`: whether the scribes may be told to take the bytes from their own disks. */
   constructor(host: PackBuilderHost, isLocal: boolean) {
@@ -59,7 +60,7 @@ export class PackBuilder {
 
   /** How many bytes the next plan may have; 0 if the pack is full. */
   get freeBytes(): number {
-    if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.#extents >= ENOUGH_EXTENTS) return 0;
+    if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.extents >= ENOUGH_EXTENTS) return 0;
     if (!this.isLocal && this.#hasPlans) return 0;
     return Math.max(0, this.#host.packing.packBytes - this.#bytes);
   }
@@ -79,7 +80,7 @@ export class PackBuilder {
     for (const { log } of [...moves, ...repacks]) this.#entryBytes += MOVE_BYTES + log.length;
     for (const run of [...moves, ...repacks.flatMap(({ extents }) => extents), ...trims.map(({ extent }) => extent)]) {
       this.#bytes += run?.bytes ?? 0;
-      this.#extents++;
+      this.extents++;
     }
   }
 
@@ -161,12 +162,14 @@ function moveOf({ log, id, extents }: Repack, bytes: number): Move {
   return { log, id, firstIndex, count: extents.reduce((sum, { count }) => sum + count, 0), bytes, oldestMillis };
 }
 
-/** The first record may have the time of its extent, and gets it for its own. */
-function planCopy(plan: PackPlan, { pack, offset, bytes, oldestMillis }: Extent): void {
-  const time = Buffer.allocUnsafe(RECORD_HEADER_BYTES - TIME_OFFSET);
-  putU64(time, 0, oldestMillis);
-  plan.fromPack({ pack, offset, length: TIME_OFFSET });
-  plan.literal(time);
+const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
+
+/** The first record may have the time of its extent, and gets it for its own. If it is the only one, its length is known too. */
+function planCopy(plan: PackPlan, { pack, offset, count, bytes, oldestMillis }: Extent): void {
+  HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);
+  putU64(HEADER, TIME_OFFSET, oldestMillis);
+  if (count > 1) plan.fromPack({ pack, offset, length: TIME_OFFSET });
+  plan.literal(count > 1 ? HEADER.subarray(TIME_OFFSET) : HEADER);
   if (bytes > RECORD_HEADER_BYTES)
     plan.fromPack({ pack, offset: offset + RECORD_HEADER_BYTES, length: bytes - RECORD_HEADER_BYTES });
 }

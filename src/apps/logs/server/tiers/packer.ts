@@ -30,10 +30,10 @@ interface Sweep {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Roughly, for one that comes in a small extent. */
-const MERGES_PER_BYTE = 2;
 /** Appends wait when tidying is so far behind, or those that never let up would fill the memory with small extents. */
-const MAX_OWED_PACKS = 256;
+const MAX_OWED_EXTENTS = 2 ** 20;
+/** Each step of tidying counts for at least so many, so that appends do not wait for a whole sweep that has other work. */
+const STEP_EXTENTS = 2048;
 /** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
 const PAUSE_PER_PLANNING = 10;
 /** The log's clock may jump meanwhile. */
@@ -56,7 +56,7 @@ export class Packer {
   #tidyStep: Promise<void> | null = null;
   /** Whether the last step of tidying has read from the archive, which may be slow or away. Appends never wait for that. */
   #readsArchive = false;
-  #owedPacks = 0;
+  #owedExtents = 0;
   /** Packs that were sent to the scribes, because too few could follow their plan. */
   sentPacks = 0;
   /** As last measured, and all that was admitted since. */
@@ -86,16 +86,16 @@ export class Packer {
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes)
       return `records of named logs wait to be packed (${this.error ?? 'they come faster than the scribes store them'})`;
-    if (this.#tidyStep !== null && this.#owedPacks > MAX_OWED_PACKS && !this.#readsArchive)
+    if (this.#tidyStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
       return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
     this.#tailBytes += bytes;
     return null;
   }
 
-  /** So many bytes are going to be small extents. The debt is bounded, so that no append waits for more than a few packs. */
-  expectSmall(bytes: number): void {
-    const packs = (MERGES_PER_BYTE * bytes) / this.#host.packing.packBytes;
-    this.#owedPacks = Math.min(this.#owedPacks + packs, MAX_OWED_PACKS + 2 * MERGES_PER_BYTE);
+  /** A body is going to bring so many small extents. One that is refused comes again, so the debt for these is bounded. */
+  expectSmall(extents: number): void {
+    const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
+    this.#owedExtents = Math.max(this.#owedExtents, owed);
   }
 
   #measured(tailBytes: number, maxTailBytes: number): void {
@@ -170,7 +170,6 @@ export class Packer {
     if (!wasTidying)
       for (const pack of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves: [] });
     if (catalog.tailBytes >= this.#host.packing.packBytes || systemClock.now() >= this.#flushAt) {
-      this.expectSmall(Math.min(catalog.tailBytes, this.#host.packing.packBytes));
       await this.#flush();
       catalog = await this.#catalog();
     }
@@ -183,7 +182,7 @@ export class Packer {
     if (this.#tidying.next === null || !this.#leads) return;
     this.#tidyStep = this.#tidy().then((isDone) => {
       this.#tidyStep = null;
-      this.#owedPacks = this.#tidying.next === null ? 0 : this.#owedPacks - 1;
+      if (this.#tidying.next === null) this.#owedExtents = 0;
       this.#host.resumeWrites();
       if (isDone) this.#goOnTidying();
       this.#wakeIn(isDone && !this.#mustPause ? 0 : tickMillisOf(this.#host.packing));
@@ -266,7 +265,9 @@ export class Packer {
     const readsArchive = builder.readsThrough(this.#host.coldTier()?.through ?? 0);
     if (!isFlush) this.#readsArchive = readsArchive;
     if (readsArchive) this.#host.resumeWrites();
+    if (!isFlush) this.#owedExtents = Math.max(0, this.#owedExtents - Math.max(STEP_EXTENTS, builder.extents));
     if (this.#leads) await builder.carryOut(readsArchive);
+    if (isFlush) this.#owedExtents += builder.extents;
   }
 
   /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */
