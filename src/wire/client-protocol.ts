@@ -219,9 +219,9 @@ export function encodeWithBody(
   const last = { kind: 'proposeBody', deadlineMillis, evenIfFull, bodyBytes: length, section } as const;
   return pieces.map((piece, position) =>
     encodeRequest({
-      ...(position < pieces.length - 1 ? { kind: 'bodyPiece' } : last),
       request,
       piece,
+      ...(position < pieces.length - 1 ? { kind: 'bodyPiece' } : last),
       ...(hasHeadroom && { hasHeadroom }),
     }),
   );
@@ -277,7 +277,7 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
     case FRAME_TYPES.query:
       return { kind: 'query', request, deadlineMillis: head.u32(), query: head.rest() };
     default:
-      return { ...readHead(CALLS, "client's request", type, head), ...after, request };
+      return { request, ...readHead(CALLS, "client's request", type, head), ...after };
   }
 }
 
@@ -291,7 +291,7 @@ export function decodeReply(frame: Uint8Array): ClientReply {
     case FRAME_TYPES.queryReply:
       return { kind: 'queryReply', request, result: head.rest() };
     default:
-      return { ...readHead(ANSWERS, 'answer to a client', type, head), ...after, request };
+      return { request, ...readHead(ANSWERS, 'answer to a client', type, head), ...after };
   }
 }
 

@@ -133,7 +133,7 @@ function readMessage(type: number, head: ByteReader, batches: readonly Batch[]):
   if (message.kind !== 'readReply') return message;
   if (message.outcome !== 'entries' && batches.length > 0) throw badFrame('entries in an answer that has none');
   checkAdjacent(null, batches);
-  return { ...message, batches };
+  return Object.assign(message, { batches });
 }
 
 const NO_BATCHES: readonly Batch[] = [];

@@ -179,7 +179,7 @@ export class Connection {
 
   /** Sends a request, and rejects if the reply reports a failure. Without a reply in `timeoutMillis`, closes the link. */
   async call(call: ClientCall, timeoutMillis?: number): Promise<Answer> {
-    const replied = this.request((request) => encodeRequest({ ...call, request }));
+    const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })));
     const cancel =
       timeoutMillis === undefined ? null : setStallAwareTimeout(systemClock, timeoutMillis, () => this.close());
     const reply = await replied.finally(cancel);

@@ -92,7 +92,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
         if (isAboutBlobs(message))
           begin(request, async () => {
             const reply = await blobs.call(message, receiverOf(request));
-            if (reply !== null) answer({ ...reply, request });
+            if (reply !== null) answer({ request, ...reply });
           });
         else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
     }

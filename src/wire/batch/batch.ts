@@ -127,13 +127,13 @@ export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: PackRan
 function finishBulk(batch: Batch, place: PackRange): Batch {
   putBulkHead(batchSection(batch.bytes), place);
   finishBatch(batch.bytes, batch);
-  return { ...batch, place };
+  return Object.assign(batch, { place });
 }
 
 const withStub = (batch: Batch): Batch =>
   batch.bytes.length === STUB_BYTES
     ? batch
-    : { ...batch, stub: finishBulk({ ...batch, bytes: Buffer.allocUnsafe(STUB_BYTES) }, batch.place!) };
+    : Object.assign(batch, { stub: finishBulk({ ...batch, bytes: Buffer.allocUnsafe(STUB_BYTES) }, batch.place!) });
 
 function checkSectionBytes(bytes: number): void {
   if (bytes <= MAX_SECTION_BYTES) return;
@@ -218,7 +218,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
   checkSense(batch);
   if (isBulk(kind))
-    return withStub({ ...batch, place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) });
+    return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) }));
   if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
   if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;

@@ -263,7 +263,7 @@ export class ConsumerGroup {
       const counts = new Map(delivered.map(({ index, deliveries }) => [index, deliveries]));
       return (await this.#records(logId, [...counts.keys()])).map(
         (record) =>
-          new Message(record, counts.get(record.index) as number, token, (what) => sender.ask({ ...what, log, id })),
+          new Message(record, counts.get(record.index) as number, token, (what) => sender.ask({ log, id, ...what })),
       );
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;

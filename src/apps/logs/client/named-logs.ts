@@ -47,7 +47,7 @@ export class NamedLogs {
   constructor(service: LogService, options: LogsOptions = {}) {
     checkArgument('service', service, SERVICE);
     checkOptions(options);
-    const read: Access['read'] = (query, own) => service.read(query, { ...options, ...own });
+    const read: Access['read'] = (query, own) => service.read(query, Object.assign({}, options, own));
     this.#access = {
       sender: new Sender(service, options),
       follows: pollsOfLogs(service, options.deadlineMillis),

@@ -55,7 +55,7 @@ export class PageFetcher {
       const now = systemClock.now();
       ticketBytes = now - askedAt < QUICK_MILLIS ? Math.min(2 * ticketBytes, MAX_TICKETED_BYTES) : PAGE_BYTES;
       askedAt = now;
-      const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { ...query, ticketBytes }));
+      const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { ticketBytes, ...query }));
       const ticketed = decodeTicketedPage(answer);
       if (ticketed === null) return await this.fromWorker(ask, query, answer);
       const fetch = () => this.#fromScribes(ticketed, query.limit, options);
@@ -115,5 +115,5 @@ function assemble({ extents, head, tail }: TicketedPage, ranges: Uint8Array[], l
   );
   const firstIndex = extents[0]?.firstIndex ?? start;
   const records = decodeRecords(firstIndex, [...runs, tail]).slice(start - firstIndex, start - firstIndex + limit);
-  return { ...log, records, end: start + records.length };
+  return { records, end: start + records.length, ...log };
 }

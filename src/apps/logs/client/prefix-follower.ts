@@ -136,6 +136,6 @@ export class PrefixFollower {
     if (page.id === 0) this.#positions.delete(log);
     else this.#positions.set(log, position);
     if (page.end < page.nextIndex) this.#due.add(log);
-    return page.records.map((record) => ({ ...record, log, logId: page.id }));
+    return page.records.map((record) => ({ log, logId: page.id, ...record }));
   }
 }

@@ -81,7 +81,7 @@ export class Sender {
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
-    create: () => ({ ...writerFor(this.#lastBytes), body: null, callers: [] }),
+    create: () => ({ body: null, callers: [], ...writerFor(this.#lastBytes) }),
     send: (command, options) => void this.#propose(command, options),
   });
 
@@ -153,7 +153,7 @@ export class Sender {
     try {
       const applied = this.#service.propose(
         writer.written(),
-        body === null ? options : { ...options, body: body.writer.written() },
+        body === null ? options : { body: body.writer.written(), ...options },
       );
       if (body !== null) pool.give(body.memory);
       this.#lastBytes = writer.length;

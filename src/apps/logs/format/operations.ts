@@ -189,7 +189,7 @@ function readOperation(reader: ByteReader): Operation {
     case OPERATION.append: {
       const at = reader.u64();
       const moved = readCursor(reader, NAME_OR_NOTHING);
-      const cursor = reader.flag() ? { ...moved, from: reader.u64() } : moved;
+      const cursor = reader.flag() ? { from: reader.u64(), ...moved } : moved;
       return { kind, log, at, fence, cursor: cursor.name === '' ? null : cursor, records: RECORDS.read(reader) };
     }
     case OPERATION.delete:

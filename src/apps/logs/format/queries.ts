@@ -82,7 +82,7 @@ export function decodeRead(query: Uint8Array): ReadQuery {
   const reader = new ByteReader(query, 1);
   const [log, from, sinceMillis] = [reader.ascii(NAME), reader.u64(), reader.u64()];
   const read = { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
-  return reader.isAtEnd ? read : { ...read, ticketBytes: reader.u32() };
+  return reader.isAtEnd ? read : { ticketBytes: reader.u32(), ...read };
 }
 
 /** A page without its records. `start`: the index of the first one. */

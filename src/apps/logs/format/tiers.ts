@@ -48,7 +48,7 @@ export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Ar
 function readExtent(reader: ByteReader): Extent {
   const { pack, offset, firstIndex, count, bytes, oldestMillis } = EXTENT.read(reader);
   const extent = { pack, offset, firstIndex, count, bytes, oldestMillis };
-  return pack === IN_MEMORY ? { ...extent, records: reader.raw(bytes) } : extent;
+  return pack === IN_MEMORY ? { records: reader.raw(bytes), ...extent } : extent;
 }
 
 export const EXTENTS = list(

@@ -174,8 +174,8 @@ export async function bulkAt(
     const stub = decodeBatch(await journal.readStubs(CLUSTER_SUBLOG, index, 1));
     const [{ pack, offset, length }, { segment, position }] = [stub.place!, find()!];
     return {
-      ...stub,
       run: { pack, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },
+      ...stub,
     };
   } catch (error) {
     if (find() === undefined) return 'gone';

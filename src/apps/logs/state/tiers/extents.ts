@@ -65,7 +65,7 @@ export class Extents {
       bytes: numbers[start + FIELD.bytes] as number,
       oldestMillis: numbers[start + FIELD.oldestMillis] as number,
     };
-    return extent.pack === IN_MEMORY ? { ...extent, records: this.#held!.get(extent.firstIndex)! } : extent;
+    return extent.pack === IN_MEMORY ? { records: this.#held!.get(extent.firstIndex)!, ...extent } : extent;
   }
 
   /** The first index of each extent that is in memory, in order. */

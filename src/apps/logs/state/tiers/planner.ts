@@ -104,7 +104,7 @@ class Planner {
       if (this.#isFull) return records.extents.at(position).firstIndex;
       const extents = this.#repackAt(records, position);
       const hasForeignEnd = extents.some((_, at) => records.hasForeignEnd(position + at));
-      if (extents.length > 0) this.#plan.repacks.push({ ...identity, extents, hasForeignEnd });
+      if (extents.length > 0) this.#plan.repacks.push({ extents, hasForeignEnd, ...identity });
       for (const { bytes } of extents) this.#count(bytes);
       position += Math.max(1, extents.length);
       this.#visits++;
@@ -178,7 +178,7 @@ function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Tri
   const mustRead =
     found !== null && (found.firstIndex < firstIndex || found.oldestMillis < beforeMillis || excessBytes > 0);
   if (!mustRead && firstIndex === records.firstIndex) return null;
-  return { ...identity, retention, firstIndex, extent: mustRead ? found : null, beforeMillis, excessBytes, lastIndex };
+  return { retention, firstIndex, extent: mustRead ? found : null, beforeMillis, excessBytes, lastIndex, ...identity };
 }
 
 /** When the oldest record gets too old. */
