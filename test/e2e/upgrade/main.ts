@@ -101,6 +101,11 @@ class Rolling {
 
 /** No commit speaks only the previous protocol yet. Until one is named here, a copy of this build stands in, held to that protocol. */
 const PREVIOUS = 'held-back';
+/** That copy neither speaks the newest protocol, nor reads what it has put on a disk. */
+const HOLDING_BACK = [
+  ['protocols.js', /PROTOCOL_MAX = \d+/, 'PROTOCOL_MAX = PROTOCOL_MIN'],
+  ['configuration.js', /return readWithArchive\(reader\);/, ';'],
+] as const;
 
 const SMALL_PACKS = JSON.stringify({ packing: { packBytes: 64 * 1024, packMillis: 1000 } });
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
@@ -241,8 +246,12 @@ function buildPrevious(reference: string, scratch: string): string {
   if (reference === 'held-back') {
     for (const name of ['dist/src', 'package.json']) cpSync(join(ROOT, name), join(root, name), { recursive: true });
     for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(root, name));
-    const path = join(root, 'dist', 'src', 'wire', 'protocols.js');
-    writeFileSync(path, readFileSync(path, 'utf8').replace(/PROTOCOL_MAX = \d+/, 'PROTOCOL_MAX = PROTOCOL_MIN'));
+    for (const [name, find, replacement] of HOLDING_BACK) {
+      const path = join(root, 'dist', 'src', 'wire', name);
+      const code = readFileSync(path, 'utf8');
+      assert.match(code, find);
+      writeFileSync(path, code.replace(find, replacement));
+    }
     return root;
   }
   run(ROOT, 'git', 'archive', '--output', sources, reference);
