@@ -217,7 +217,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection) {
     block["sequence"] = ToNumber(env, summary.header.sequence);
     block["durableThrough"] = ToNumber(env, summary.header.durable_through);
     block["records"] = ToNumber(env, summary.header.record_count);
-    block["contentBytes"] = ToNumber(env, summary.header.content_bytes);
+    block["bodyBytes"] = ToNumber(env, summary.header.content_bytes);
     block["blockBytes"] = ToNumber(env, summary.header.block_bytes);
     blocks[at] = block;
   }
