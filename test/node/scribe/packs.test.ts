@@ -375,7 +375,7 @@ describe('tickets', { concurrency: true }, () => {
   });
 
   test('a damaged or removed copy is passed over, and repaired', async (context) => {
-    const { ticketFor, read, flip, fileOf, on, shows } = await startReader(context);
+    const { ticketFor, read, flip, fileOf, nodes, on, shows } = await startReader(context);
     const ranges = [{ pack: 1, offset: 5, length: 100_000 }];
     const tickets = await Promise.all([0, 1, 2].map((number) => ticketFor(ranges, on([number]))));
     flip(0, 1, 3);
@@ -383,6 +383,11 @@ describe('tickets', { concurrency: true }, () => {
     const scribes = tickets.flatMap((ticket) => TICKET.decode(ticket).scribes);
     const reads = await Promise.allSettled([TICKET.encode({ ranges, scribes }), ...tickets].map(read));
     assert.deepEqual(reads[0], { status: 'fulfilled', value: [LARGE.subarray(5, 100_005)] });
+    // A removed file is still read while it is open, as it is for a second after the scrubber has been there.
+    await until('the removal to be noticed', async () => {
+      await read(tickets[1]!).catch(() => {});
+      return nodes[1]!.status().packs.repaired || undefined;
+    });
     await shows({ repaired: 1, damaged: 0 }, [0, 1]);
     for (const ticket of tickets) same((await read(ticket))[0]!, LARGE.subarray(5, 100_005));
   });
