@@ -47,7 +47,8 @@ function checkObjects(it: ScribeStatus): readonly Found[] {
 }
 
 function checkPacks(it: ScribeStatus): readonly Found[] {
-  const { damaged, missing, isFull, bytes, lastError, compactionError } = it.packs;
+  // During an upgrade, an earlier build does not tell of its compaction.
+  const { damaged, missing, isFull, bytes, lastError, compactionError = null } = it.packs;
   const why = lastError === null ? {} : { detail: lastError };
   const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
   const found: Found[] = [];
