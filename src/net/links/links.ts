@@ -91,6 +91,7 @@ export interface LinksStatus {
     readonly state: WantedState;
     readonly failure: string | null;
   }[];
+  /** The workers that have spoken an older protocol to this server. */
   readonly olderWorkers: readonly OlderWorker[];
   /** Number of open links that peers and clients dialled. */
   readonly accepted: number;

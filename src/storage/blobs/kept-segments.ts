@@ -95,7 +95,9 @@ export class KeptSegments {
       this.#segments.get(stale.segment)!.isSaved = false;
     }
     if (!this.#segments.has(run.segment)) this.#segments.set(run.segment, { runs: [], keptBytes: 0, isSaved: false });
-    Object.assign(this.#segments.get(run.segment)!, { liveBlocks: undefined }).runs.push(run);
+    const segment = this.#segments.get(run.segment)!;
+    segment.runs.push(run);
+    segment.liveBlocks = undefined;
   }
 
   drop(runs: readonly Run[]): void {

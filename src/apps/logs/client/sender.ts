@@ -61,7 +61,7 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 /** Of operations and body together. The body then travels in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
 /** What an append takes to say where its records are, if it is small enough to share a command. */
-const PLACE_BYTES = 14;
+const BODY_RECORDS_BYTES = 14;
 const MAX_PLAIN_LOGS = 65_536;
 
 function writerFor(expectedBytes: number): Pooled {
@@ -132,7 +132,7 @@ export class Sender {
   ): void {
     const { kind, log } = operation;
     // This also throws before the body has records that no operation names.
-    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + PLACE_BYTES;
+    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + BODY_RECORDS_BYTES;
     const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
     command.body ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));

@@ -61,7 +61,7 @@ const MAX_POOLED_BYTES = 512 * 1024;
 /** Those who dial mostly keep what they get, and would copy it out of a pooled buffer. */
 const MAX_POOLED_REPLY_BYTES = 64 * 1024;
 const pool = new BufferPool(8 * MAX_POOLED_BYTES);
-/** To copy less costs less than a system call that ends with the frame. */
+/** A shorter rest of a frame is copied, so that one system call can also bring the frames after it. */
 const MIN_DIRECT_BYTES = 64 * 1024;
 const NOTHING: Buffer = Buffer.alloc(0);
 

@@ -8,7 +8,7 @@ import type { Ledger } from './ledger.ts';
 const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
 const MAX_PACKED = 32;
-/** Of one call. They lie on the stack. */
+/** The most numbers in one call of `splice`: spreading all of a long log would overflow the stack. */
 const MAX_ARGUMENTS = 1024;
 const NONE: readonly number[] = [];
 
@@ -51,6 +51,7 @@ export class Extents {
     const stored = this.#stored;
     if (this.#length === 0) return null;
     if (typeof stored !== 'string') return this.at(this.#length - 1);
+    // Goes back by FIELDS varints, each of which ends with a character below BASE.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
     return this.#extentIn(unpackNumbers(stored, start), 0);
