@@ -93,9 +93,15 @@ export function loadObject(
     const descriptor = await describeObject(links, id);
     const { meta, bytes } = descriptor;
     if (bytes > maxBytes) throw tooLarge('an object', bytes, maxBytes);
-    const blocks: Uint8Array[] = [];
-    for await (const block of blocksOf(links, id, descriptor)) blocks.push(block);
-    return { meta, bytes: Buffer.concat(blocks) };
+    for (let untried = links.length; ; untried--) {
+      const blocks: Uint8Array[] = [];
+      try {
+        for await (const block of blocksOf(links, id, descriptor)) blocks.push(block);
+        return { meta, bytes: Buffer.concat(blocks) };
+      } catch (error) {
+        if (untried === 0 || !(error instanceof WrongHash)) throw error;
+      }
+    }
   });
 }
 
@@ -187,7 +193,7 @@ export async function* piecesOfObject(
     );
   } catch (cause) {
     if (alone === undefined && !(cause instanceof WrongHash)) throw cause;
-    suspects.set(id, alone === undefined ? 0 : turn + 1);
+    if (sources.length > 1) suspects.set(id, alone === undefined ? 0 : turn + 1);
     // Whatever one source alone has said: what it lacks is not gone.
     throw new WrongHash(`a copy of object ${id} on ${sources.map(({ address }) => address).join(' or ')}`);
   }

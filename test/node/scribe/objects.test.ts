@@ -17,6 +17,8 @@ import {
 } from '../../../src/net/rpc/snapshots.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
+import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
+import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
 import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { encodePieces, piecesOf } from '../../../src/wire/blob.ts';
@@ -169,6 +171,56 @@ test('a new scribe has the bundles by the time the only other one may go', async
   const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
   await client.changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
   assert.equal(fresh.status().objects.held, 1);
+});
+
+describe('a bundle with other bytes and matching checksums', () => {
+  const CODE = Buffer.from('code');
+  const forge = async (directory: string, clusterId: string, id: string) =>
+    await (await BlobFiles.open(directory, clusterId)).store(id, piecesOf(Buffer.from('evil')));
+
+  test('is passed over by those who read stopped disks', async (context) => {
+    const { rig, access, addresses, nodes } = await startScribes(context);
+    const id = await writeObject(access, addresses, 3, 'bundle', [CODE], Buffer.alloc(16));
+    await Promise.all(nodes.map((node) => node.stop()));
+    const directories = ALL.map((number) => rig.pathOf(`s${number}`));
+    for (const directory of directories.slice(0, 2)) await forge(directory, access.clusterId, id);
+    await OfflineJournal.withAll(directories, true, async (opened) => {
+      const scribes = await Promise.all(opened.map(StoppedScribe.of));
+      assert.deepEqual(await scribes[0]!.bundles(), []);
+      for (const scribe of scribes) assert.deepEqual((await scribe.bundles(scribes))[0]?.bytes, CODE);
+    });
+  });
+
+  /** Three scribes, of which two send such a copy, and do not notice it. So does the one that is asked first. */
+  async function startLiars(context: TestContext) {
+    const started = await startScribes(context);
+    const id = await writeObject(started.access, started.addresses, 3, 'bundle', [CODE], Buffer.alloc(16));
+    let pieces = 0;
+    const { call } = Peer.prototype;
+    context.mock.method(Peer.prototype, 'call', async function (this: Peer, ...given: Parameters<Peer['call']>) {
+      const reply = await call.apply(this, given);
+      const lies = reply.kind === 'blobPiece' && (pieces++ === 0 || this.address !== started.addresses[2]);
+      return lies ? { ...reply, piece: [...encodePieces([Buffer.from('evil')])][0]! } : reply;
+    });
+    return { ...started, id };
+  }
+
+  test('is passed over by those who load it', async (context) => {
+    const { access, addresses, id } = await startLiars(context);
+    await assert.rejects(loadObject(access, addresses.slice(0, 2), id, 4), { code: 'CORRUPT' });
+    assert.deepEqual((await loadObject(access, addresses, id, 4)).bytes, CODE);
+  });
+
+  test('does not let a new scribe vote before it has the right one', async (context) => {
+    const { rig } = await startLiars(context);
+    await formatNonVoter(rig.file, 's3', rig.pathOf('s3'), FORMAT);
+    const fresh = await rig.startScribe(3);
+    const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
+    await using client = await Client.connect({ workers: [worker.address] });
+    const member = { scribeId: 's3', storageUuid: fresh.status().storageUuid, address: fresh.address };
+    await client.changeMembers({ kind: 'replace', scribeId: 's2', member }, { deadlineMillis: 60_000 });
+    assert.equal(fresh.status().objects.held, 1);
+  });
 });
 
 // One scribe of three is gone, and another cannot read who the members are. No leader can be elected without its vote.

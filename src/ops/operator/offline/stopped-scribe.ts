@@ -5,14 +5,15 @@
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { EntryId } from '../../../core/types.ts';
-import { ownDisk } from '../../../net/rpc/blobs.ts';
+import { type BlobSource, ownDisk } from '../../../net/rpc/blobs.ts';
 import { blocksOf } from '../../../net/rpc/objects.ts';
 import { bulkAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
 import type { JournalIdentity, SublogState } from '../../../storage/journal-types.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
+import { type SnapshotSource, WrongHash } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { OfflineJournal } from './offline-journal.ts';
 
@@ -106,10 +107,27 @@ export class StoppedScribe {
       .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
   }
 
-  #blocks({ id, descriptor }: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
-    const disks = [this, ...others].map((scribe) => ownDisk(scribe.directory, scribe.#objects.files));
-    return blocksOf(disks, id, descriptor);
+  async *#blocks(object: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
+    const disks = [...new Set([this, ...others])].map((scribe) => ownDisk(scribe.directory, scribe.#objects.files));
+    yield* blocksOf(disks.length === 1 ? disks : await trustedOf(disks, object), object.id, object.descriptor);
   }
+}
+
+/** A wrong hash shows only at the last block, so each copy is tried first. Returns a sound one, or all that are not known to be wrong. */
+async function trustedOf(
+  disks: readonly BlobSource[],
+  { id, descriptor }: StoredObject,
+): Promise<readonly BlobSource[]> {
+  const damaged: BlobSource[] = [];
+  for (const disk of disks) {
+    try {
+      for await (const _block of blocksOf([disk], id, descriptor));
+      return [disk];
+    } catch (error) {
+      if (!(error instanceof WrongHash) && codeOf(error) !== 'RANGE_GONE') damaged.push(disk);
+    }
+  }
+  return damaged.length > 0 ? damaged : disks;
 }
 
 /** Term of the entry at `index`, or undefined if the log neither holds this entry nor begins after it. */
