@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import { Batcher } from '../../../src/node/client/batcher.ts';
+import { Batcher } from '../../../src/net/rpc/batcher.ts';
 import { type Call, Calls } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
 import { Proposer } from '../../../src/node/client/proposer.ts';

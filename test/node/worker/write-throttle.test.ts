@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { describe, type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { silentLogger } from '../../../src/base/log.ts';
 import { WriteThrottle } from '../../../src/node/worker/proposals/write-throttle.ts';
+import { SnapshotScheduler } from '../../../src/node/worker/snapshots/scheduler.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const BATCH_BYTES = 1000;
@@ -36,4 +39,48 @@ test('a limited leader appends no more than its rate, and goes on at once when t
   throttle.limit(Number.POSITIVE_INFINITY);
   assert.equal(resumed, 1);
   assert.equal(throttle.mayAppend, true);
+});
+
+describe('the scheduler of snapshots', () => {
+  const BOUND = 64 * 2 ** 20;
+
+  /** A leader without a snapshot. One that it orders is never finished. */
+  function lead(context: TestContext) {
+    context.mock.timers.enable({ apis: ['setTimeout'] });
+    const [limit, order] = [context.mock.fn(), context.mock.fn(() => new Promise(() => {}))];
+    const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
+    const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
+    const around = { peers: { scribes: async () => [] }, members: {}, options: { log: silentLogger } };
+    const snapshots = { status: { failures: 0, logBytes: BOUND }, order };
+    const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
+    context.after(() => scheduler.stop());
+    const commit = async (kind: 'bodies' | 'commands', bytes: number): Promise<void> => {
+      driver.committedBytes += bytes;
+      if (kind === 'commands') driver.tally.replayBytes += bytes;
+      context.mock.timers.tick(1000);
+      await setImmediate();
+    };
+    return { commit, limit: limit.mock, order: order.mock };
+  }
+
+  test('takes the first one early for commands, but not for bodies', async (context) => {
+    const { commit, order } = lead(context);
+    await commit('bodies', BOUND / 2);
+    assert.equal(order.callCount(), 0);
+    await commit('commands', BOUND / 4);
+    assert.equal(order.callCount(), 1);
+  });
+
+  for (const [kind, freeBounds] of [
+    ['commands', 2],
+    ['bodies', 32],
+  ] as const)
+    test(`slows down ${kind} beyond ${freeBounds} times the bound of the log`, async (context) => {
+      const { commit, limit } = lead(context);
+      await commit('commands', BOUND / 4);
+      await commit(kind, freeBounds * BOUND);
+      assert.equal(limit.callCount(), 0);
+      await commit(kind, BOUND);
+      assert.notEqual(limit.callCount(), 0);
+    });
 });

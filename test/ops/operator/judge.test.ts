@@ -147,6 +147,7 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a scribe that lacks only the newest entries': {
     w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
   },
+  'a scribe of a version that does not tell of its compaction': { b: packs({ compactionError: undefined }) },
   'a snapshot that is just being made': { w1: bounded, scribes: logsOf(12, 12, 12) },
   'one long log among short ones': { w1: bounded, scribes: logsOf(1, 90, 1) },
   'the failed snapshot of a former leader': { w2: { snapshots: { lastError: 'X', failures: 1, logBytes: 1 } } },

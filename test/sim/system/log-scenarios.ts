@@ -246,3 +246,30 @@ export async function bulkLogs(world: World): Promise<void> {
   for (const { name } of cluster.scribes) world.network.part(name, 'outsider');
   await readAs('outsider');
 }
+
+const SCATTERED = { logs: 600, records: 3, recordBytes: 15 * KIBIBYTE };
+
+/** A busy client scatters small appends over so many logs that they travel in bodies. Servers fail while these are merged. */
+export async function scatteredBodies(world: World): Promise<void> {
+  const cluster = new Cluster(world, NO_LEDGER, 2);
+  cluster.workerOptions = { retainLogBytes: 0, machine: cluster.operator.load('logs.js').NAMED_LOGS };
+  await cluster.format();
+  cluster.startAll();
+  const scene = { world, random: world.random.fork(), cluster };
+  const logs = await new LogWitness(cluster).connect('writer');
+  const names = Array.from({ length: SCATTERED.logs }, (_, number) => `log-${number}`);
+  const recordOf = (log: string, index: number): Buffer => Buffer.alloc(SCATTERED.recordBytes, `${log}#${index};`);
+  for (let index = 1; index <= SCATTERED.records; index++)
+    await Promise.all(names.map((log) => logs.log(log).append(recordOf(log, index))));
+  const hasBodies = () => cluster.scribes.some((scribe) => cluster.diskOf(scribe).kept.files.size > 0);
+  demand(await world.until(5000, hasBodies), 'no-bodies', () => 'no scribe has marked a segment');
+  await snapshot(scene);
+  await cutPowerWhilePacking(scene);
+  await disturb(scene);
+  for (const log of names.filter(() => scene.random.chance(0.2))) {
+    let count = 0;
+    for await (const { bytes } of logs.log(log).read())
+      demand(recordOf(log, ++count).equals(bytes), 'record-changed', () => `${log}#${count}`);
+    demand(count === SCATTERED.records, 'record-lost', () => `${log} has ${count} records`);
+  }
+}

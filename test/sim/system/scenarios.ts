@@ -7,7 +7,7 @@ import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } 
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs } from './log-scenarios.ts';
+import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import {
   begin,
   disturb,
@@ -456,6 +456,7 @@ export const SCENARIOS = {
   bulkLogs,
   bodies,
   keptSegments,
+  scatteredBodies,
   archive,
   archiveGaps,
   archiveLosses,
