@@ -94,7 +94,7 @@ export {
   type Rules,
   rules,
 } from './base/options.ts';
-export { Batcher, type BatcherOptions } from './node/client/batcher.ts';
+export { Batcher, type BatcherOptions } from './net/rpc/batcher.ts';
 export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
 
 // For a state machine that wraps the code of others

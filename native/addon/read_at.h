@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -19,18 +20,21 @@
 namespace scriptorium::addon {
 
 struct FileRead {
+  static constexpr size_t kAlignment = 4096;
+
   int descriptor;
   uint64_t position;
   std::span<uint8_t> into;
   // The number of bytes read, or the negated errno.
   int64_t result = 0;
 
+  // Bodies lie at any offset of a segment, so the smaller the unit, the less is read around them.
+  size_t Unit() const { return std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment); }
+
   // The disk fills `into` itself if all is aligned.
-  void Run() {
-    constexpr size_t kAlignment = 4096, kBounceBytes = (1 << 20) + kAlignment;
+  void Run(size_t unit) {
+    constexpr size_t kBounceBytes = (1 << 20) + kAlignment;
     thread_local AlignedBuffer bounce(kBounceBytes, kAlignment);
-    // Bodies lie at any offset of a segment, so the smaller the unit, the less is read around them.
-    const size_t unit = std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment);
     for (std::span<uint8_t> rest = into; !rest.empty(); rest = into.subspan(static_cast<size_t>(result))) {
       const uint64_t at = position + static_cast<uint64_t>(result);
       const size_t skipped = at % unit;
@@ -65,7 +69,12 @@ inline Napi::Value ReadAt(const Napi::CallbackInfo& info) {
   return Task::Start(
       info.Env(),
       [reads] {
-        for (FileRead& read : *reads) read.Run();
+        std::map<int, size_t> units;
+        for (FileRead& read : *reads) {
+          size_t& unit = units[read.descriptor];
+          if (unit == 0) unit = read.Unit();
+          read.Run(unit);
+        }
         return Status();
       },
       [reads, memory](Napi::Env env) -> Napi::Value {

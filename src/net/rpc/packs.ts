@@ -3,12 +3,13 @@
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { EntryId, PackRange } from '../../core/types.ts';
-import { encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
+import { BLOB_BLOCK_BYTES, encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
 import type { BlobCall, ListedPack } from '../../wire/blob-protocol.ts';
 import { blocksTouchedBy, deadBy, MAX_PACK_BYTES, NO_CATALOG, type PackCatalog, rangesIn } from '../../wire/pack.ts';
 import { MAX_PLAN_BYTES, walkPlan } from '../../wire/pack-plan.ts';
 import { blocksOf, TICKET } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
+import { Batcher } from './batcher.ts';
 import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.ts';
 import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 import { ReadWindow, redeem, TicketIssuer } from './tickets.ts';
@@ -91,10 +92,9 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
 /** Small reads that begin together share one request, up to so many blocks. */
 const GATHERED_BLOCKS = { each: 32, all: 256 };
 
-interface GatheredReads {
-  readonly ranges: PackRange[];
-  blocks: number;
-  readonly found: Promise<readonly Uint8Array[]>;
+interface GatheredRead {
+  readonly range: PackRange;
+  resolve(found: Uint8Array | undefined): void;
 }
 
 class ScribePacks implements PackStore {
@@ -105,7 +105,14 @@ class ScribePacks implements PackStore {
   readonly #reads: Peers;
   readonly #window = new ReadWindow();
   readonly #tickets = new TicketIssuer();
-  #gathered: GatheredReads | null = null;
+  readonly #gathered = new Batcher<GatheredRead[]>({
+    maxBytes: () => GATHERED_BLOCKS.all * BLOB_BLOCK_BYTES,
+    create: () => [],
+    send: async (reads) => {
+      const found = reads.length === 1 ? [] : await this.#readRanges(reads.map(({ range }) => range)).catch(() => []);
+      for (const [position, { resolve }] of reads.entries()) resolve(found[position]);
+    },
+  });
 
   constructor(access: Access, members: PackMembers, logPlan: LogPlan) {
     this.#logPlan = logPlan;
@@ -175,18 +182,8 @@ class ScribePacks implements PackStore {
   }
 
   /** Resolves with nothing if the range is to be read alone, which also tells what is wrong with it. */
-  async #gather(range: PackRange, blocks: number): Promise<Uint8Array | undefined> {
-    if (this.#gathered === null || this.#gathered.blocks + blocks > GATHERED_BLOCKS.all) {
-      const ranges: PackRange[] = [];
-      const found = Promise.resolve().then(() => {
-        if (this.#gathered?.ranges === ranges) this.#gathered = null;
-        return ranges.length === 1 ? [] : this.#readRanges(ranges).catch(() => []);
-      });
-      this.#gathered = { ranges, blocks: 0, found };
-    }
-    this.#gathered.blocks += blocks;
-    const count = this.#gathered.ranges.push(range);
-    return (await this.#gathered.found)[count - 1];
+  #gather(range: PackRange, blocks: number): Promise<Uint8Array | undefined> {
+    return new Promise((resolve) => this.#gathered.batchFor(blocks * BLOB_BLOCK_BYTES, {}).push({ range, resolve }));
   }
 
   #readRanges(ranges: readonly PackRange[]): Promise<readonly Uint8Array[]> {

@@ -5,10 +5,10 @@
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
+import { Batcher } from '../../net/rpc/batcher.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { ResultReader } from '../../wire/results.ts';
-import { Batcher } from './batcher.ts';
 import type { Call, Calls } from './calls.ts';
 import { checkBody, checkCommand } from './commands.ts';
 import { EncodedCommands } from './encoded-commands.ts';

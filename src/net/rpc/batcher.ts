@@ -1,9 +1,9 @@
 /**
  * Batching on the caller's side: what is asked for in one tick with equal options is sent together. This is the only place that
- * decides when a batch ends, whether it holds an application's operations, commands, or calls (decision 0058).
+ * decides when a batch ends, whether it holds an application's operations, commands, calls or reads (decision 0058).
  */
 import { systemClock } from '../../base/clock.ts';
-import type { ProposeOptions } from './log-service.ts';
+import type { ProposeOptions } from './call-options.ts';
 
 /** What a `Batcher` fills, and how far. */
 export interface BatcherOptions<Batch> {
