@@ -1,7 +1,7 @@
 /** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
 
 import { hostname } from 'node:os';
-import { checkArgument, integer, nested, OBJECT, optionsCheck, TEXT } from './base/options.ts';
+import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
 import { BareWorker, type WorkerOverrides, type WorkerParts } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
@@ -30,6 +30,7 @@ const checkArchive = optionsCheck<ArchiveOptions>({
   url: TEXT,
   keyFile: TEXT,
   retentionDays: integer(1, MAX_RETENTION_DAYS),
+  tiering: BOOLEAN,
 });
 const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: nested(checkArchive) });
 

@@ -61,7 +61,10 @@ const voters = (scribes: readonly ScribeMember[], quorums: Quorums | undefined):
 
 /** True if the configuration has this archive, or none for null. */
 export const archivesTo = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
-  archive?.url === wanted?.url && archive?.keyId === wanted?.keyId && archive?.retentionDays === wanted?.retentionDays;
+  archive?.url === wanted?.url &&
+  archive?.keyId === wanted?.keyId &&
+  archive?.retentionDays === wanted?.retentionDays &&
+  !archive?.tiering === !wanted?.tiering;
 
 /** True if what the configuration's archive holds can be read by this setting too. */
 export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
@@ -128,6 +131,7 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 /** It goes on during a change of the voters, which may take hours, or the disks would fill meanwhile. */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster has another archive now');
+  if (!configuration.archive?.tiering) return refused('tiering is off');
   if (coldThrough <= (configuration.coldThrough ?? 0)) return { kind: 'same' };
   return { kind: 'append', configuration: { ...configuration, coldThrough } };
 }

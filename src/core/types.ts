@@ -156,6 +156,8 @@ export interface ArchiveSetting {
   readonly keyId?: string;
   /** How far back a restore must be possible, from 1 to 65535 days; absent: nothing is ever removed. */
   readonly retentionDays?: number;
+  /** True if a scribe that is short of space may leave old packs to the archive. Absent: the archive is only a backup. */
+  readonly tiering?: boolean;
 }
 
 export interface LoggedConfiguration {

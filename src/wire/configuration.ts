@@ -18,7 +18,7 @@ import { whyNotQuorums } from '../core/quorum.ts';
 import type { ArchiveSetting, Configuration, Voters } from '../core/types.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
-import { ascii, bytes, type Codec, choice, custom, list, nullable, struct, u8, u16, union } from './codec.ts';
+import { ascii, bytes, type Codec, choice, custom, flag, list, nullable, struct, u8, u16, union } from './codec.ts';
 import { ADDRESS, ENTRY_ID, ID, UUID } from './fields.ts';
 
 const STABLE_VERSION = 1;
@@ -63,13 +63,24 @@ export const ARCHIVE_URL = bytes(u16).convert(
 
 /** `days`: 0 for ever. The writer throws BAD_FRAME for a setting that would be read back as another. */
 const ARCHIVE = nullable(
-  struct({ url: ARCHIVE_URL, keyId: nullable(ascii(KEY_ID_PATTERN)), days: u16 }).convert<ArchiveSetting>(
-    ({ url, keyId, days }) => ({ url, ...(keyId !== null && { keyId }), ...(days > 0 && { retentionDays: days }) }),
-    ({ url, keyId, retentionDays: days }) => {
+  struct({
+    url: ARCHIVE_URL,
+    keyId: nullable(ascii(KEY_ID_PATTERN)),
+    days: u16,
+    tiering: flag,
+  }).convert<ArchiveSetting>(
+    ({ url, keyId, days, tiering }) => ({
+      url,
+      ...(keyId !== null && { keyId }),
+      ...(days > 0 && { retentionDays: days }),
+      ...(tiering && { tiering }),
+    }),
+    ({ url, keyId, retentionDays: days, tiering = false }) => {
+      if (typeof tiering !== 'boolean') throw badFrame('a tiering that is neither true nor false');
       if (days !== undefined && !(Number.isInteger(days) && days >= 1 && days <= MAX_RETENTION_DAYS))
         throw badFrame(`a retention that is not 1 to ${MAX_RETENTION_DAYS} whole days`);
       if (keyId !== undefined && !KEY_ID_PATTERN.test(keyId)) throw badFrame('a malformed fingerprint of a key');
-      return { url, keyId: keyId ?? null, days: days ?? 0 };
+      return { url, keyId: keyId ?? null, days: days ?? 0, tiering };
     },
   ),
 );

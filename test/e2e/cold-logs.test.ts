@@ -126,7 +126,7 @@ const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<W
 
 async function fill(site: Site, archive: string): Promise<void> {
   assert.equal((await site.init()).code, 0);
-  const cluster = await site.start('--archive', archive);
+  const cluster = await site.start('--archive', archive, '--archive-tiering', 'on');
   const seconds = await write(cluster, 1, RECORDS);
   const { packBytes = 0, coldBytes = 0 } = logsFigures(await settled(cluster, TOTAL))?.storage ?? {};
   const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
@@ -147,7 +147,7 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
   const refused = await site.init('--from', from);
   assert.ok(refused.code !== 0 && refused.stderr.includes('--archive'), refused.stderr);
   const start = performance.now();
-  const { code, stderr } = await site.init('--from', from, '--archive', archive);
+  const { code, stderr } = await site.init('--from', from, '--archive', archive, '--archive-tiering', 'on');
   assert.equal(code, 0, stderr);
   console.log(`restored in ${((performance.now() - start) / 1000).toFixed(1)} s`);
   if (!from.startsWith('s3:')) rmSync(from, { recursive: true });

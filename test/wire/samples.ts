@@ -96,7 +96,11 @@ export const BATCHES = {
     outgoing: { ...configuration, quorums },
     archive: { url: '/var/archive' },
   }),
-  'configuration-archive-cold': encodeConfigurationBatch(place(9, 54), { ...configuration, archive, coldThrough: 41 }),
+  'configuration-archive-cold': encodeConfigurationBatch(place(9, 54), {
+    ...configuration,
+    archive: { ...archive, tiering: true },
+    coldThrough: 41,
+  }),
   'configuration-archive-off': encodeConfigurationBatch(place(9, 53), { ...configuration, hadArchive: true }),
   'configuration-quorums-joint': encodeConfigurationBatch(place(9, 49), {
     scribes: changed,

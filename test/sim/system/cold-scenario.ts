@@ -28,7 +28,10 @@ function demandArchived({ world, cluster }: Scene): void {
 export async function coldPacks(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
-    cluster.workerOptions = { archive: ARCHIVE, machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options } };
+    cluster.workerOptions = {
+      archive: { ...ARCHIVE, tiering: true },
+      machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+    };
   });
   const { cluster, random } = scene;
   const shrinkDisks = (): void => {
@@ -127,7 +130,7 @@ export async function unsharedFolder(world: World): Promise<void> {
     (cluster) => {
       const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
       cluster.workerOptions = {
-        archive: ARCHIVE,
+        archive: { ...ARCHIVE, tiering: true },
         machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
       };
     },

@@ -188,6 +188,7 @@ export const dev = defineCommand({
         ...flag('--archive', wanted?.url),
         ...flag('--archive-key', settings.archiveKey),
         ...flag('--archive-days', settings.archiveDays),
+        ...flag('--archive-tiering', settings.archiveTiering),
         ...snapshots,
       ],
     });

@@ -52,9 +52,10 @@ const options = {
   until,
   archiveKey,
   archive: url({
-    description: "With --from: the new cluster's own archive, with the same key. It takes logs that its disks cannot.",
+    description: "With --from: the new cluster's own archive, with the same key.",
   }),
   archiveDays: archiveOptions.archiveDays,
+  archiveTiering: archiveOptions.archiveTiering,
   ...quorumNumbers,
   only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.' }),
   segmentMebibytes: integer({
@@ -189,7 +190,10 @@ function checkTogether(settings: Settings<typeof options>): void {
     throw badOption('--from and --snapshot exclude each other');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
-  if ((settings.archive ?? settings.archiveDays) !== undefined && (from === undefined || only !== undefined))
+  if (
+    (settings.archive ?? settings.archiveDays ?? settings.archiveTiering) !== undefined &&
+    (from === undefined || only !== undefined)
+  )
     throw badOption('init takes --archive only with --from, and not with --only; otherwise give it to the workers');
 }
 

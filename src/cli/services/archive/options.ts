@@ -16,12 +16,21 @@ export const archiveOptions = {
     maximum: MAX_RETENTION_DAYS,
     unit: 'days',
   }),
+  archiveTiering: text({ placeholder: 'on|off', rule: 'on or off', test: (value) => ['on', 'off'].includes(value) })({
+    description: 'Let scribes that are short of space leave old records to the archive alone; off at first.',
+  }),
 };
 
-export const archiveIn = ({ archive, archiveKey, archiveDays }: Settings<typeof archiveOptions>): ArchiveOptions => ({
+export const archiveIn = ({
+  archive,
+  archiveKey,
+  archiveDays,
+  archiveTiering,
+}: Settings<typeof archiveOptions>): ArchiveOptions => ({
   url: archive,
   keyFile: archiveKey,
   retentionDays: archiveDays,
+  tiering: archiveTiering === undefined ? undefined : archiveTiering === 'on',
 });
 
 /** The archive that a command reads. */

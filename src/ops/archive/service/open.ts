@@ -27,6 +27,12 @@ export interface ArchiveOptions {
    * @defaultValue nothing is ever deleted
    */
   readonly retentionDays?: number | undefined;
+  /**
+   * Lets a scribe that is short of space delete old records of named logs that the archive has, which may then have their only
+   * copy. It goes into the log with `url`.
+   * @defaultValue false: the archive is only a backup
+   */
+  readonly tiering?: boolean | undefined;
 }
 
 /** What a worker was started with. */
@@ -36,15 +42,26 @@ export interface OwnArchive {
 }
 
 /** Rejects with BAD_OPTION. */
-export async function readArchiveOptions({ url, keyFile, retentionDays }: ArchiveOptions = {}): Promise<OwnArchive> {
+export async function readArchiveOptions({
+  url,
+  keyFile,
+  retentionDays,
+  tiering,
+}: ArchiveOptions = {}): Promise<OwnArchive> {
   if (url === undefined && retentionDays !== undefined)
     throw new ScriptoriumError('BAD_OPTION', "the archive's days of retention need its URL");
+  if (url === undefined && tiering) throw new ScriptoriumError('BAD_OPTION', "tiering needs the archive's URL");
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
   if (url === undefined) return { wanted: null, key };
   const checked = checkStoreUrl(url);
   if (Buffer.byteLength(checked) > MAX_URL_BYTES)
     throw new ScriptoriumError('BAD_OPTION', `the archive's URL has more than ${MAX_URL_BYTES} bytes`);
-  const wanted = { url: checked, ...(key && { keyId: key.id }), ...(retentionDays && { retentionDays }) };
+  const wanted = {
+    url: checked,
+    ...(key && { keyId: key.id }),
+    ...(retentionDays && { retentionDays }),
+    ...(tiering && { tiering }),
+  };
   return { wanted, key };
 }
 

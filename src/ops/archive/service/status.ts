@@ -108,6 +108,7 @@ function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<Serv
   if (key === 'unused') return { what: 'it has a key, but the archive is not encrypted' };
   if (key === 'missing' || wanted === null) return { what: null };
   if (wanted.url !== setting.url) return { what: 'it was started with another archive', detail: wanted.url };
+  if (wanted.tiering && !setting.tiering) return { what: 'it was started with tiering, which is off' };
   return {
     what: wanted.retentionDays === setting.retentionDays ? null : 'it was started with other days of retention',
   };
@@ -119,6 +120,7 @@ export function describeArchive({ setting, wanted, refusal, progress }: ArchiveS
   const parts = [`archive ${setting.url}`];
   if (setting.keyId !== undefined) parts.push('encrypted');
   if (setting.retentionDays !== undefined) parts.push(`keeps ${formatCounted(setting.retentionDays, 'day')}`);
+  if (setting.tiering) parts.push('tiering');
   if (progress === undefined) return parts.join('; ');
   const { index, lagMillis, gaps, lastError } = progress;
   if (index !== null) parts.push(`through entry ${formatCount(index)}`);

@@ -40,7 +40,7 @@ export interface RestoreOptions {
   /** Default: the end of the archive. If the cluster file says where its history ends, that holds. */
   readonly until?: Until | undefined;
   readonly format?: FormatOptions;
-  /** The archive that the new cluster begins with. It takes the packs if the disks are too small. Only for the first host. */
+  /** The archive that the new cluster begins with. With tiering, it takes the packs if the disks are too small. Only for the first host. */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /**
    * Signs the bytes of a bundle for the new cluster, whose workers trust no signature of the old one. Only for the first host:
@@ -142,14 +142,14 @@ const WARM_SHARE = 0.5;
  * Decides where a restore puts the packs of named logs, which may be more than the new disks hold. True if the packs go
  * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
  */
-async function goCold(packBytes: number, homes: readonly Home[], hasArchive: boolean): Promise<boolean> {
+async function goCold(packBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
   if (packBytes === 0) return false;
   const spaceBytes = await spaceOfEach(homes);
-  if (hasArchive) return packBytes > WARM_SHARE * spaceBytes;
+  if (hasTiering) return packBytes > WARM_SHARE * spaceBytes;
   if (packBytes <= spaceBytes) return false;
   throw new ScriptoriumError(
     'NO_SPACE',
-    `the named logs need ${formatBytes(packBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL, and they go to its own archive`,
+    `the named logs need ${formatBytes(packBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL --archive-tiering on, and they go to its own archive`,
   );
 }
 
@@ -265,7 +265,8 @@ class Copy {
     let bytes = 0;
     for (const [id, size] of listing.packs) if (id <= end && !this.#isDead(id)) bytes += size;
     this.#isCold =
-      cluster.restored?.coldThrough !== undefined || (await goCold(bytes, homes, options.own !== undefined));
+      cluster.restored?.coldThrough !== undefined ||
+      (await goCold(bytes, homes, options.own?.setting.tiering === true));
   }
 
   async #copyPacks(ids: readonly number[]): Promise<ScriptoriumError | null> {

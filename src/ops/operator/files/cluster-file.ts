@@ -309,12 +309,17 @@ function parseOwnArchive(
   bad: (rule: string) => ScriptoriumError,
 ): Pick<RestoredFrom, 'archive' | 'coldThrough'> {
   if (archive === undefined && coldThrough === undefined) return {};
-  const { url, keyId, retentionDays } = (archive ?? {}) as Partial<ArchiveSetting>;
+  const { url, keyId, retentionDays, tiering } = (archive ?? {}) as Partial<ArchiveSetting>;
   const isCount = (it: unknown): boolean => it === undefined || (Number.isSafeInteger(it) && (it as number) > 0);
   if (typeof url !== 'string' || typeof (keyId ?? '') !== 'string' || !isCount(retentionDays) || !isCount(coldThrough))
     throw bad('restored.archive must have a url; its retentionDays and restored.coldThrough must be positive integers');
   return {
-    archive: { url, ...(keyId && { keyId }), ...(retentionDays && { retentionDays }) },
+    archive: {
+      url,
+      ...(keyId && { keyId }),
+      ...(retentionDays && { retentionDays }),
+      ...(tiering === true && { tiering }),
+    },
     ...(coldThrough !== undefined && { coldThrough: coldThrough as number }),
   };
 }
