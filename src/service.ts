@@ -45,6 +45,13 @@ export type {
 
 export { formatBytes, formatCount, formatCounted, formatSpan } from './base/format.ts';
 export {
+  type Severity,
+  type Trouble,
+  type TroubleKind,
+  type TroubleOptions,
+  Troubles,
+} from './base/troubles/troubles.ts';
+export {
   counter,
   figuresOf,
   gauge,
@@ -54,7 +61,6 @@ export {
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,
-  type Severity,
   type StatusTable,
   type StatusTile,
 } from './net/status/services.ts';

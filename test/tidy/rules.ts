@@ -80,7 +80,6 @@ export const RETIRED_WORDS: Readonly<Record<string, string>> = {
   looks: 'polls',
   insist: 'retry',
   outlook: 'cluster view',
-  trouble: 'unavailable reason',
   news: 'debounce or tail watcher',
   stranger: 'unauthenticated',
   strangers: 'unauthenticated',

@@ -2,6 +2,7 @@
  * The status that services report. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
  * and `/metrics` show it without having its code.
  */
+
 import {
   checkArgument,
   matching,
@@ -15,36 +16,18 @@ import {
   required,
   rule,
 } from '../../base/options.ts';
-
-/**
- * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
- * it costs something, or will soon fail.
- */
-export type Severity = 'bad' | 'warning';
+import type { Severity, Trouble } from '../../base/troubles/troubles.ts';
 
 /** The severity of the worst finding, or `good` without any. */
 export type Health = 'good' | Severity;
 
-/** Something that can be wrong with a service. `check`, `status` and the dashboard show it while it is the case. */
-export interface ServiceFinding {
-  /**
-   * A fixed name, such as `late-mail`. It is a label of the metric `scriptorium_findings`. While a worker reports
-   * `different-states`, the leader does not ask it for snapshots.
-   */
-  readonly code: string;
-  readonly severity: Severity;
+/**
+ * A trouble that a service reads off its state, such as a backlog. What it learns from a failure, it tells `worker.troubles`.
+ * While a worker has `different-states`, the leader does not ask it for snapshots.
+ */
+export interface ServiceFinding extends Omit<Trouble, 'what'> {
   /** What is wrong, and how much. Null if it is not the case now: the metric then counts 0 for this code. */
   readonly what: string | null;
-  /** The text of an error. Bug reports leave it out, so it may quote users' data. */
-  readonly detail?: string | undefined;
-  /** What follows from it, and what helps; each is a clause without a full stop. */
-  readonly costs: string;
-  readonly remedy: string;
-  /**
-   * What it is about. A worker that has not yet noticed the end of its leadership is not heard about the `cluster`.
-   * @defaultValue `worker`: the one that reports it
-   */
-  readonly scope?: 'cluster' | 'worker';
 }
 
 /** One figure at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
@@ -198,13 +181,26 @@ export const METRICS = listOf(
   }),
 );
 
-/** The services in the status of a peer, with their names. A peer may send anything, so malformed ones are left out. */
+/** A peer may send anything, so what is malformed is left out. */
+function fits(value: unknown, shape: Rule): boolean {
+  try {
+    checkArgument('status', value, shape);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The services in the status of a peer, with their names. */
 export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
-  Object.entries(services ?? {}).filter(([name, status]) => {
-    try {
-      checkArgument(name, status, shaped(STATUS_FIELDS));
-      return true;
-    } catch {
-      return false;
-    }
-  });
+  Object.entries(services ?? {}).filter(([, status]) => fits(status, shaped(STATUS_FIELDS)));
+
+/** All that the services of a worker look for, whether it is the case or not. */
+export const possibleFindings = (worker: ServicesStatus): readonly ServiceFinding[] =>
+  servicesOf(worker).flatMap(([, { findings }]) => findings ?? []);
+
+/** The troubles in the status of a peer. Without a list, they are what its services have found. */
+export const troublesOf = (server: ServicesStatus & { readonly troubles?: unknown }): readonly Trouble[] =>
+  (Array.isArray(server.troubles) ? server.troubles : possibleFindings(server)).filter(
+    (one): one is Trouble => fits(one, FINDING) && one.what !== null,
+  );

@@ -1,5 +1,6 @@
 /** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
 
+import type { Trouble } from '../../base/troubles/troubles.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
@@ -118,6 +119,8 @@ export interface ScribeStatus extends SettingsStatus {
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
   readonly objects: ObjectsStatus;
   readonly packs: PacksStatus;
+  /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
+  readonly troubles?: readonly Trouble[];
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
   readonly electionTimeoutMillis: number;
@@ -182,6 +185,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** Number of clients' sessions in the state (C01). */
   readonly sessions: number;
   readonly snapshots: SnapshotsStatus;
+  /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
+  readonly troubles?: readonly Trouble[];
   readonly role: Role;
   readonly term: number;
   /** True if this worker leads because the previous leader handed leadership over. */

@@ -1,7 +1,9 @@
 /** What a scribe measures and remembers, for `/metrics`, `status` and the dashboard. */
+
 import type { Clock } from '../../base/clock.ts';
 import { Durations } from '../../base/durations.ts';
 import type { Logger } from '../../base/log.ts';
+import { Troubles } from '../../base/troubles/troubles.ts';
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
 import { History } from '../../net/status/event-history.ts';
@@ -12,6 +14,7 @@ const POLL_MILLIS = 5000;
 
 export class ScribeMetrics {
   readonly history: History;
+  readonly troubles: Troubles;
   /** How long the disk takes to make a group commit durable. */
   readonly syncs = new Durations();
   readonly readiness = new ScribeReadiness();
@@ -31,6 +34,7 @@ export class ScribeMetrics {
     this.#log = log;
     this.#clock = clock;
     this.history = new History(clock);
+    this.troubles = new Troubles(log, clock);
   }
 
   /** Space on the disk for this process; null before the first answer. A disk that hangs must not block a status. */

@@ -354,6 +354,7 @@ export class ScribeNode {
       blobs = new BlobStore({
         journal,
         labels: store,
+        troubles: metrics.troubles,
         log,
         holds,
         archive,
@@ -469,6 +470,7 @@ export class ScribeNode {
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       ...this.#blobs.status(),
+      troubles: this.metrics.troubles.list(),
       links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),

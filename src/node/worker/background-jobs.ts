@@ -25,10 +25,11 @@ export class BackgroundJobs {
   readonly #worker: RunningWorker;
   readonly #ending = new AbortController();
 
-  constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>, start: SnapshotBase | null) {
+  constructor(parts: Omit<RunningWorker, 'peers' | 'signal' | 'troubles'>, start: SnapshotBase | null) {
     const { options, host } = parts;
     const peers = new Peers(options.access);
-    const worker = { ...parts, peers, signal: this.#ending.signal };
+    const { signal } = this.#ending;
+    const worker = { ...parts, peers, signal, troubles: options.troubles.until(signal) };
     this.#worker = worker;
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);

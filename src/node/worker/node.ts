@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import { Troubles } from '../../base/troubles/troubles.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
@@ -99,6 +100,8 @@ export abstract class BareWorker implements LogService {
   readonly #access: Required<Omit<Access, 'keepTo'>>;
   /** The certificate of this worker, for a further port: see `openPort` in `scriptorium/hosting`. */
   readonly security: Security;
+  /** Takes what fails beside this worker, such as in a further port, so that `check` shows it. */
+  readonly troubles: Troubles;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
@@ -149,6 +152,7 @@ export abstract class BareWorker implements LogService {
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
+    this.troubles = new Troubles(this.#log);
     this.#batchLimits = options;
     this.#settings = new SettingsLease({
       names: ['maxBatchBytes', 'maxBatchesInFlight'],
@@ -446,6 +450,7 @@ export abstract class BareWorker implements LogService {
       scribes: this.#contacts,
       transport: this.#transport,
       access: this.#access,
+      troubles: this.troubles,
       log: this.#log,
       loggedClock: this.#loggedClock,
       proposals: this.#proposals,

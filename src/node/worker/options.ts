@@ -18,6 +18,7 @@ import {
   rule,
   TEXT,
 } from '../../base/options.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
 import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
@@ -117,6 +118,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly transport: Transport;
   readonly access: Access;
   readonly log: Logger;
+  /** Shared by all incarnations. */
+  readonly troubles: Troubles;
   /** The built-in services, and those of the option `services`. */
   readonly serviceTable: Readonly<Record<string, ServiceFactory | LazyService>>;
   /** May change while the worker runs. */

@@ -4,6 +4,7 @@
  */
 
 import type { Logger } from '../../base/log.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import type { ArchiveSetting, Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
 import type { PackStore } from '../../net/rpc/packs.ts';
@@ -99,6 +100,8 @@ export interface WorkerContext {
   /** A random id, which is new each time that the worker starts or rebuilds its state. Its status has it too. */
   readonly incarnation: string;
   readonly logger: Logger;
+  /** Takes what fails in the background, so that `check` shows it. What the service has reported ends with it. */
+  readonly troubles: Troubles;
   /** Aborted when this service ends. */
   readonly signal: AbortSignal;
   /** The argument of the state machine's factory. */

@@ -314,6 +314,7 @@ export class Services {
       workerId: options.workerId,
       incarnation,
       logger: options.log,
+      troubles: options.troubles.until(signal),
       signal,
       machineOptions: 'options' in options.machine ? options.machine.options : undefined,
       client: options.service,

@@ -3,13 +3,12 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../../base/clock.ts';
-import { counter, gauge, type MetricSample, type ServiceMetric } from '../../net/status/services.ts';
+import { counter, gauge, type MetricSample, possibleFindings, type ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import { FINDINGS, type Finding } from '../operator/health/findings.ts';
-import { possibleFindings } from '../operator/health/services.ts';
 import { expositionOf, type Metric, type Sample } from './exposition.ts';
 
 const histogram = (name: string, help: string, samples: readonly Sample[]): Metric => ({

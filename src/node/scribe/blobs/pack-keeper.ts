@@ -1,7 +1,9 @@
 /** Decides which packs a scribe takes, and when it deletes those that are dead or cold. */
+
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
@@ -17,6 +19,7 @@ const RETRY_MILLIS = 250;
 export interface KeeperOptions {
   readonly files: BlobFiles;
   readonly log: Logger;
+  readonly troubles: Troubles;
   readonly archive: Unarchived;
   /** Throws on a disk that must store nothing. */
   checkMember(): void;

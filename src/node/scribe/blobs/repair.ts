@@ -2,9 +2,11 @@
  * Fetches the blobs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
  * and then, to find damage before the last good copy has some too. It needs no leader.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
 import { type FoundPack, findPacks, listPacks, newestCatalog, type PackList } from '../../../net/rpc/packs.ts';
@@ -38,6 +40,7 @@ const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instance
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly access: Access;
   readonly log: Logger;
+  readonly troubles: Troubles;
   /** Addresses of the other scribes; null while this disk may store nothing. */
   peers(): readonly string[] | null;
   /** So many of them, with this scribe if it votes, include one of each quorum. */

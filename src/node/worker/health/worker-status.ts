@@ -4,7 +4,7 @@ import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
 import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import { servicesStatus } from '../../../net/status/services.ts';
+import { servicesStatus, troublesOf } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
 import type { WorkerDriver } from '../driver.ts';
@@ -26,6 +26,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const leader = driver?.clusterView.leader ?? null;
   const core = driver?.core;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
+  const services = servicesStatus(current?.jobs?.services.statuses() ?? []);
   return {
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',
@@ -35,7 +36,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...current?.jobs?.scribeWatch?.status,
     ...describeMachine(machine, current?.host),
     deploy: current?.jobs?.deploys.status ?? null,
-    ...servicesStatus(current?.jobs?.services.statuses() ?? []),
+    ...services,
+    troubles: [...options.troubles.list(), ...troublesOf(services)],
     memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.host.isNamed === true ? current.host.digests : [],

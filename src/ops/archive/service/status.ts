@@ -69,7 +69,7 @@ function checkProgress({ lagMillis = 0, lastError, gaps }: Partial<ArchiveProgre
       code: 'failing-archive',
       severity: 'warning',
       scope: 'cluster',
-      what: isLate || detail === undefined ? null : 'archiving fails',
+      what: detail === undefined ? null : 'archiving fails',
       detail,
       costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
       remedy: 'mend what the error names',

@@ -1,27 +1,18 @@
-/** Gathers the findings and texts that the services of all workers report. It knows no service. */
+/** Gathers the troubles of all servers, and the texts of their services. It knows no service. */
 
-import { leaderAmong } from '../../../net/rpc/status-queries.ts';
-import {
-  type ServiceFinding,
-  type ServiceStatus,
-  servicesOf,
-  TOP_LEVEL_FIGURES,
-} from '../../../net/status/services.ts';
+import { isScribe, leaderAmong } from '../../../net/rpc/status-queries.ts';
+import { type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES, troublesOf } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import { about, CLUSTER, type Facts, leaderIn } from './facts.ts';
+import { about, CLUSTER, type Facts, leaderIn, serversIn } from './facts.ts';
 import type { Finding } from './findings.ts';
 
-/** All that the services of a worker look for, whether it is the case or not. */
-export const possibleFindings = (worker: WorkerStatus): readonly ServiceFinding[] =>
-  servicesOf(worker).flatMap(([, { findings }]) => findings ?? []);
-
-export function checkServices(facts: Facts): readonly Finding[] {
+export function checkTroubles(facts: Facts): readonly Finding[] {
   const leader = leaderIn(facts);
-  return facts.cluster.workers.flatMap((worker) =>
-    possibleFindings(worker).flatMap(({ code, severity, what, detail, costs, remedy, scope }) => {
-      const isFormerLeader = worker.role === 'leader' && worker !== leader;
-      if (what === null || (scope === 'cluster' && isFormerLeader)) return [];
-      const place = scope === 'cluster' ? { where: CLUSTER } : about(worker);
+  return serversIn(facts).flatMap((server) =>
+    troublesOf(server).flatMap(({ code, severity, what, detail, costs, remedy, scope }) => {
+      const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
+      if (scope === 'cluster' && isFormerLeader) return [];
+      const place = scope === 'cluster' ? { where: CLUSTER } : about(server);
       return { code, ...place, what, ...(detail !== undefined && { detail }), severity, costs, remedy };
     }),
   );
