@@ -14,6 +14,7 @@ export type {
   BulkKind,
   Index,
   PackRange,
+  RestoreMark,
   SnapshotBase,
   Swap,
   Term,

@@ -65,6 +65,14 @@ export interface Swap {
   readonly replays?: true;
 }
 
+/** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */
+export interface RestoreMark {
+  /** The last entry that was taken over. What the old cluster logged after it is lost, though its clients may know it. */
+  readonly lastIndex: Index;
+  /** Whether the operator wants nothing to expire, and no timer to fire, until released. */
+  readonly holds: boolean;
+}
+
 /** Stands for any file of a name. */
 export const ANY_HASH = '0'.repeat(32);
 
@@ -102,6 +110,8 @@ export interface Batch {
   readonly skipped?: Index;
   /** Set in a batch of kind `swap`. */
   readonly swap?: Swap;
+  /** Set in the no-op that is the last entry of a restore or a recovery. */
+  readonly restored?: RestoreMark;
   /** Set in a bulk batch: the pack that its content is for. */
   readonly place?: PackRange;
   /** Set in a bulk batch that has its content: the same entry without it. */

@@ -7,7 +7,7 @@ import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { type MembershipChange, withoutArchive } from '../core/membership.ts';
 import type { Message, ReadReply } from '../core/messages.ts';
 import type { Batch, Configuration } from '../core/types.ts';
-import { encodeConfigurationBatch } from './batch/batch.ts';
+import { encodeConfigurationBatch, encodeNoopBatch } from './batch/batch.ts';
 import type { ClientReply, ClientRequest } from './client-protocol.ts';
 import { configurationVersion } from './configuration.ts';
 import type { FRAME_TYPES } from './frame.ts';
@@ -26,11 +26,13 @@ export const SINCE: {
   readonly changes: Since<MembershipChange['kind']>;
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
+  readonly restoreMarks: number;
 } = {
   frames: { archived: 19 },
   changes: { archive: 19 },
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
+  restoreMarks: 19,
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */
@@ -45,6 +47,7 @@ export function protocolOf(message: Message | ClientRequest | ClientReply): numb
       SINCE.frames[message.kind] ?? PROTOCOL_MIN,
       (message.kind === 'changeMembers' && SINCE.changes[message.change.kind]) || PROTOCOL_MIN,
       (message.kind === 'failure' && SINCE.errors[message.code]) || PROTOCOL_MIN,
+      'batches' in message && message.batches.some(({ restored }) => restored) ? SINCE.restoreMarks : PROTOCOL_MIN,
     ),
   );
 }
@@ -86,7 +89,9 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
  * one gets them without the rest. Never for a server: its log must be the same as that of the others.
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
-  return whyTooNew(protocol, reply) === null ? reply : { ...reply, batches: reply.batches.map(inOldestProtocol) };
+  if (whyTooNew(protocol, reply) === null) return reply;
+  const batches = reply.batches.map((batch) => (batch.restored ? encodeNoopBatch(batch) : inOldestProtocol(batch)));
+  return { ...reply, batches };
 }
 
 /** The same entries, without what a configuration has gained since the oldest protocol. */

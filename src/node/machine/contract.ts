@@ -2,7 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
-import type { PackRange } from '../../core/types.ts';
+import type { PackRange, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -67,6 +67,11 @@ export interface StateMachine {
    * open. An open pack must not be deleted even if nothing in it is needed yet, so keep the id in the state. It must not throw.
    */
   packOpened?(pack: number, context: EntryContext): void;
+  /**
+   * Called where a restore or a recovery has cut the history, before any command of the new cluster. Clients may still know numbers
+   * that were given out in the part that is lost; no other history has `context.index`. It must not throw.
+   */
+  clusterRestored?(mark: RestoreMark, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator has had skipped with `scriptorium skip`. It must not throw. */
   skipped?(context: EntryContext): void;
 }

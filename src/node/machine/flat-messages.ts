@@ -19,11 +19,14 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
   const bytes = Buffer.allocUnsafeSlow(size);
   const flat: FlatTask = [bytes.buffer, APPLY, run];
   let offset = 0;
-  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens } of batches) {
+  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens, restored } of batches) {
     flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NONE, wantsResults ? 1 : 0);
     flat.push(opens ?? NONE, skipped?.length ?? 0);
     if (skipped !== undefined) for (const index of skipped) flat.push(index);
-    if (section === null) continue;
+    if (section === null) {
+      flat.push(restored?.lastIndex ?? NONE, restored?.holds === true ? 1 : 0);
+      continue;
+    }
     bytes.set(section, offset);
     offset += section.length;
   }
@@ -63,6 +66,11 @@ function unflattenApply(flat: FlatTask): ApplyTask {
     const skipped = skips === 0 ? undefined : fields.slice(at, at + skips);
     at += skips;
     const sectionBytes = size === NONE ? null : size;
+    let restored: PlacedBatch['restored'];
+    if (sectionBytes === null) {
+      const [lastIndex, holds] = [fields[at++]!, fields[at++] === 1];
+      if (lastIndex !== NONE) restored = { lastIndex, holds };
+    }
     batches.push({
       firstIndex,
       term,
@@ -72,6 +80,7 @@ function unflattenApply(flat: FlatTask): ApplyTask {
       wantsResults,
       skipped,
       opens: opens === NONE ? undefined : opens,
+      restored,
     });
   }
   return { kind: 'apply', run: flat[2], batches, bytes: new Uint8Array(flat[0]) };

@@ -72,6 +72,11 @@ export class Runner {
         sectionBytes.push(null);
         if (batch.opens !== undefined)
           this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
+        if (batch.restored !== undefined)
+          this.#machine.clusterRestored?.(
+            batch.restored,
+            new Entry(batch.firstIndex, batch.term, batch.timestampMillis),
+          );
       } else {
         const before = this.#results.byteLength;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);

@@ -1,5 +1,5 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration } from '../../core/types.ts';
+import type { Batch, Configuration, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -18,12 +18,14 @@ export interface MachineBatch {
   readonly skipped?: readonly number[] | undefined;
   /** Set if this batch opens a pack for bodies, or with 0, if it closes any that is open. */
   readonly opens?: number | undefined;
+  /** Set if this batch ends a restore or a recovery. */
+  readonly restored?: RestoreMark | undefined;
   /** The members that this batch names, if it is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
 
 export const machineBatch = (
-  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place }: Batch,
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place, restored }: Batch,
   wantsResults: boolean,
   skipped?: readonly number[],
 ): MachineBatch => ({
@@ -35,6 +37,7 @@ export const machineBatch = (
   wantsResults,
   skipped,
   opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
+  restored,
   configuration,
 });
 

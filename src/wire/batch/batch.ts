@@ -22,12 +22,13 @@ import {
   isLoad,
   lastIndex,
   type PackRange,
+  type RestoreMark,
   type Swap,
   type Term,
 } from '../../core/types.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
-import { type Codec, struct } from '../codec.ts';
+import { type Codec, flag, struct, u64 } from '../codec.ts';
 import { CONFIGURATION } from '../configuration.ts';
 import { MACHINE_CODE, SET } from '../fields.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
@@ -168,6 +169,14 @@ export function writeBatchHeader(
 export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
   encodeBatch({ ...place, kind: 'noop', count, section: EMPTY_ENTRY });
 
+const RESTORE_MARK: Codec<RestoreMark> = struct({ lastIndex: u64, holds: flag });
+
+/** Encodes the only no-op that is not empty. It is one to the scribes and to the protocol, but state machines are told of it. */
+export function encodeRestoreMark(place: BatchPlace, restored: RestoreMark): Batch {
+  const section = encodeEntry(RESTORE_MARK.encode(restored));
+  return { ...encodeBatch({ ...place, kind: 'noop', count: 1, section }), restored };
+}
+
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
   encodeBatch({ ...place, kind: 'configuration', count: 1, section: encodeEntry(CONFIGURATION.encode(configuration)) });
 
@@ -219,6 +228,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   checkSense(batch);
   if (isBulk(kind))
     return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) }));
+  if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES) return { ...batch, restored: readRestoreMark(batch) };
   if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
   if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
@@ -252,9 +262,12 @@ function checkSense(batch: Batch): void {
   const found = isBulk(batch.kind) ? 1 : countEntries(batchSection(batch.bytes), true);
   if (found !== stored) throw badBatch('its entries are not what it counts');
   if (!isLoad(batch.kind) && stored !== 1) throw badBatch('its kind holds exactly one entry');
-  if (batch.kind === 'noop' && batch.bytes.length !== BATCH_HEADER_BYTES + ENTRY_HEADER_BYTES) {
-    throw badBatch('a no-op that says something');
-  }
+}
+
+function readRestoreMark(batch: Batch): RestoreMark {
+  const mark = asBadBatch(() => RESTORE_MARK.decode(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
+  if (batch.count !== 1 || mark.lastIndex >= batch.firstIndex) throw badBatch('it marks no restore');
+  return mark;
 }
 
 function readSkipped(batch: Batch): Index {

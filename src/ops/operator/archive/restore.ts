@@ -39,6 +39,8 @@ import { Route } from './route.ts';
 export interface RestoreOptions {
   /** Default: the end of the archive. If the cluster file says where its history ends, that holds. */
   readonly until?: Until | undefined;
+  /** Nothing expires and no timer fires in the new cluster until it is released. Only for the first host. */
+  readonly hold?: boolean | undefined;
   readonly format?: FormatOptions;
   /** The archive that the new cluster begins with. With tiering, it takes the packs if the disks are too small. Only for the first host. */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
@@ -324,6 +326,7 @@ class Copy {
     const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
     const firstIndex = Math.max(...leapt) + 1;
     const own = {
+      ...(options.hold === true && { holds: true }),
       ...(options.own && { archive: options.own.setting }),
       ...(this.#isCold && { coldThrough: id.index }),
       ...(this.#signatures.size > 0 && { signatures: Object.fromEntries(this.#signatures) }),
@@ -345,5 +348,5 @@ function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis:
   const own = { ...(archive && { archive }), ...(coldThrough && { coldThrough }) };
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);
-  yield* leapBatches(next(), index);
+  yield* leapBatches(next(), index, { lastIndex: id.index, holds: cluster.restored.holds === true });
 }

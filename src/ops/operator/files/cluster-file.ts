@@ -58,6 +58,8 @@ export interface RestoredFrom {
   readonly digest?: string;
   /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
   readonly skipped?: readonly number[];
+  /** True if the cluster began with expiry and timers held. It may have been released since. */
+  readonly holds?: boolean;
   /** The new cluster's own archive, if it began with one. */
   readonly archive?: ArchiveSetting;
   /** The packs up to this id went to that archive, and not to the scribes. */
@@ -289,12 +291,14 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
   const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
   if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
     throw bad('restored.skipped must be a list of indexes up to that of id');
+  if (typeof (rest.holds ?? false) !== 'boolean') throw bad('restored.holds must be true or false');
   if (signatures !== undefined && !isTexts(signatures)) throw bad('restored.signatures must have a text for each hash');
   return {
     clusterId,
     id,
     ...(digest !== undefined && { digest }),
     ...(skipped !== undefined && { skipped }),
+    ...(rest.holds === true && { holds: true }),
     ...parseOwnArchive(rest, bad),
     ...(signatures !== undefined && { signatures }),
     firstIndex: firstIndex as number,

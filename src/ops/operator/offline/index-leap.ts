@@ -3,29 +3,33 @@
  * the old history. Indexes from that end live on in other programs: as fences, versions and positions of feeds. So the new
  * cluster must never give them out again.
  */
-import type { Batch, Index } from '../../../core/types.ts';
-import { encodeNoopBatch } from '../../../wire/batch/batch.ts';
+import { random } from '../../../base/random.ts';
+import type { Batch, Index, RestoreMark } from '../../../core/types.ts';
+import { type BatchPlace, encodeNoopBatch, encodeRestoreMark } from '../../../wire/batch/batch.ts';
 
 const MIN_LEAP = 2 ** 32 - 1;
 /** Two years. A wrong clock must not use up the indexes: a session is named by one, in 48 bits. */
 const MAX_LEAP = 2 ** 46;
 const ENTRIES_PER_MILLI = 1000;
+const SCATTER = 2 ** 31;
 
 /**
  * How many indexes to leave out after the last entry that survives: a million for each second since it was written. So a
- * second restore from the same backup begins above the first one, too.
+ * second restore from the same backup begins above the first one, too. Where the clock cannot keep two restores apart, because
+ * it is behind the log or too far ahead, chance does.
  */
-export const indexLeap = (writtenMillis: number, nowMillis: number): number =>
-  Math.min(MAX_LEAP, MIN_LEAP + ENTRIES_PER_MILLI * Math.max(0, nowMillis - writtenMillis));
+export function indexLeap(writtenMillis: number, nowMillis: number): number {
+  const leap = MIN_LEAP + ENTRIES_PER_MILLI * (nowMillis - writtenMillis);
+  if (leap >= MIN_LEAP && leap <= MAX_LEAP) return leap;
+  return (leap < MIN_LEAP ? MIN_LEAP - SCATTER : MAX_LEAP) + Math.floor(random() * SCATTER);
+}
 
 /** The most entries that one batch can count. */
 const MAX_COUNT = 2 ** 32 - 1;
 
-/** No-ops that use up the indexes from `place` through `end`. */
-export function* leapBatches(
-  place: Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'>,
-  end: Index,
-): Generator<Batch, void> {
-  for (let { firstIndex } = place; firstIndex <= end; firstIndex += MAX_COUNT)
-    yield encodeNoopBatch({ ...place, firstIndex }, Math.min(MAX_COUNT, end - firstIndex + 1));
+/** No-ops that use up the indexes from `place` through `end`. The last one is the mark, which tells the state machine. */
+export function* leapBatches(place: BatchPlace, end: Index, mark: RestoreMark): Generator<Batch, void> {
+  for (let { firstIndex } = place; firstIndex < end; firstIndex += MAX_COUNT)
+    yield encodeNoopBatch({ ...place, firstIndex }, Math.min(MAX_COUNT, end - firstIndex));
+  yield encodeRestoreMark({ ...place, firstIndex: end }, mark);
 }

@@ -232,7 +232,8 @@ async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJourna
   const batch = encodeConfigurationBatch(place, { scribes: file.scribes });
   let ticket = target.journal.append(batch.bytes);
   const end = place.firstIndex + indexLeap(writtenMillis, file.createdMillis);
-  for (const { bytes } of leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end))
+  const mark = { lastIndex: through.index, holds: false };
+  for (const { bytes } of leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark))
     ticket = target.journal.append(bytes);
   await target.durable(ticket);
 }
