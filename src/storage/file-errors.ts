@@ -36,3 +36,6 @@ export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoExceptio
 /** Resolves with null if `work` finds no such file. */
 export const unlessAbsent = <T>(work: Promise<T>): Promise<T | null> =>
   work.catch((error: unknown) => (codeOf(error) === 'ENOENT' ? null : Promise.reject(error)));
+
+/** Whether a call has failed because the file system does not have it, as happens on FAT, SMB shares and FUSE. */
+export const isUnsupported = (error: unknown): boolean => ['EINVAL', 'ENOTSUP', 'ENOSYS'].includes(codeOf(error));

@@ -5,7 +5,7 @@
 import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BufferPool } from '../../base/buffer-pool.ts';
-import { making } from '../file-errors.ts';
+import { isUnsupported, making } from '../file-errors.ts';
 import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
 /** A flush of the journal may have to wait for all that the disk has been handed. So it is handed little at a time. */
@@ -103,3 +103,7 @@ export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, 'r');
   await folder.sync().finally(() => folder.close());
 }
+
+/** The same, where the file system can. Never for a scribe's directory, whose promises rest on it. */
+export const syncFolderIfSupported = (path: string): Promise<void> =>
+  syncFolder(path).catch((error: unknown) => (isUnsupported(error) ? undefined : Promise.reject(error)));

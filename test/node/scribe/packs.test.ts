@@ -26,11 +26,12 @@ import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
-import { exportSnapshot, takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
+import { exportSnapshot } from '../../../src/ops/operator/archive/export.ts';
+import { withArchive } from '../../../src/ops/operator/archive/open.ts';
+import { restoreFromArchive } from '../../../src/ops/operator/archive/restore.ts';
+import { takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
-import { readSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
 import { verifyBlobs } from '../../../src/ops/operator/offline/offline-packs.ts';
-import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import type { PackRange, PackStore, ServiceFactory } from '../../../src/service.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
@@ -222,13 +223,14 @@ describe('packs on scribes', { concurrency: true }, () => {
     await withHeldPacks(contacts, { scribes: contacts.scribes, quorum: 2 }, async (packsAt) => {
       await retain([]);
       await takeSnapshot(contacts); // every scribe has had time to delete
-      assert.equal((await packsAt(id.index))?.length, 2);
+      assert.equal((await packsAt(id.index))?.size, 2);
     });
     await shows({ held: 0 });
 
-    const backup = await readSnapshotFile(pathOf('backup'));
-    const restored = restoredFrom(createCluster([{ scribeId: 'new', address: await rig.addressOf('s3') }]), backup);
-    await formatFromSnapshot(restored, 'new', pathOf('new'), backup, FORMAT);
+    const restored = createCluster([{ scribeId: 'new', address: await rig.addressOf('s3') }]);
+    await withArchive({ url: pathOf('backup') }, (archive) =>
+      restoreFromArchive(archive, restored, [{ scribeId: 'new', directory: pathOf('new') }], { format: FORMAT }),
+    );
     await start(3, pathOf('new'));
     assert.equal(nodes[3]!.status().packs.held, 2);
     same(await on([3], restored.clusterId).read(2, 0, LARGE.length), LARGE);

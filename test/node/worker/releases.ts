@@ -5,8 +5,8 @@ import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import { pause } from '../../../src/base/clock.ts';
-import type { SnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
-import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
+import { withArchive } from '../../../src/ops/operator/archive/open.ts';
+import { restoreFromArchive } from '../../../src/ops/operator/archive/restore.ts';
 import type { WorkerNode } from '../../../src/start-worker.ts';
 import { createRig } from '../../harness/cluster.ts';
 import { writeTree } from '../../harness/temporary.ts';
@@ -35,17 +35,21 @@ export function release(price: number, saving = SAVING.sound): URL {
 
 export async function startCluster(
   context: TestContext,
-  { scribes = 1, hasTls = false, backup = null as SnapshotFile | null } = {},
+  { scribes = 1, hasTls = false, backup = null as string | null } = {},
 ) {
   const rig = await createRig(context, { scribes });
   if (backup === null) await rig.format();
-  else rig.file = restoredFrom(rig.file, backup);
+  else {
+    const homes = rig.file.scribes.map(({ scribeId }) => ({ scribeId, directory: rig.pathOf(scribeId) }));
+    rig.file = (
+      await withArchive({ url: backup }, (it) => restoreFromArchive(it, rig.file, homes, { format: FORMAT }))
+    ).cluster;
+  }
   const { clusterId } = rig.file;
   const authority = hasTls ? await newAuthority() : null;
   const tlsOf = async (role: 'scribe' | 'worker', id: string) =>
     authority === null ? {} : { tls: await certified(authority, { clusterId, role, id }) };
   for (const [number, { scribeId }] of rig.file.scribes.entries()) {
-    if (backup !== null) await formatFromSnapshot(rig.file, scribeId, rig.pathOf(scribeId), backup, FORMAT);
     await rig.startScribe(number, await tlsOf('scribe', scribeId));
   }
   /** Stops the worker if it runs, and starts it with `module`. */

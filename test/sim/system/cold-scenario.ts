@@ -100,9 +100,6 @@ export async function coldPacks(world: World): Promise<void> {
   await world.sleep(15_000);
   for (const change of [turnOff, move])
     demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
-  const { exportSnapshot } = cluster.operator.load('ops/operator/control/snapshots.js');
-  const exported = await codeOf(exportSnapshot(cluster.contacts, '/simulated/backup'));
-  demand(exported === 'SNAPSHOT_REFUSED', 'record-lost', () => `a backup without the cold packs: ${exported}`);
   const findings = await cluster.findings();
   demand(!findings.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${findings}`);
   await witness.judge();

@@ -138,8 +138,8 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'ops/operator/offline/restored-cluster.js',
-        find: 'indexLeap(timestampMillis, cluster.createdMillis)',
+        file: 'ops/operator/archive/restore.js',
+        find: 'indexLeap(millis, cluster.createdMillis)',
         replace: '0',
       },
     ],

@@ -12,11 +12,13 @@ import {
   begin,
   disturb,
   dropLog,
+  exportSnapshot,
   FLAWS,
   objectsOn,
   PROGRESS,
   ROUND,
   replaceScribe,
+  restoreExport,
   rotAt,
   rotObjects,
   sicken,
@@ -380,21 +382,15 @@ async function smallDisks(world: World): Promise<void> {
 async function restore(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, witness, random } = stage;
-  const { operator } = cluster;
   const old = await cluster.connect('old');
   await witness.demandWrites(random.integer(1, ROUND), PROGRESS);
   await witness.propose(old);
   const backedUp = [...witness.told];
   demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
-  await operator.load('ops/operator/control/snapshots.js').exportSnapshot(cluster.contacts, '/simulated/backup');
+  await exportSnapshot(stage);
   await witness.demandWrites(10, PROGRESS);
   await witness.rest();
-  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-  const backup = await operator.load('ops/operator/files/snapshot-file.js').readSnapshotFile('/simulated/backup');
-  const { restoredFrom, formatFromSnapshot } = operator.load('ops/operator/offline/restored-cluster.js');
-  cluster.file = restoredFrom(cluster.newFile(), backup);
-  for (const scribe of cluster.scribes)
-    await formatFromSnapshot(cluster.file, scribe.name, cluster.directoryOf(scribe), backup);
+  await restoreExport(stage);
   if (random.chance(0.5)) cluster.image = { ...cluster.image, version: 2 };
   await witness.judge(backedUp);
   const lastIndex = Math.max(...witness.told.map(({ index }) => index));

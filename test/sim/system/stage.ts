@@ -7,6 +7,7 @@ import { Cluster, type Scribe, SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import type { File } from './edges/folder.ts';
 import type { Log } from './edges/log.ts';
 import type { Process } from './edges/process.ts';
+import { EXPORT_URL } from './edges/store.ts';
 import type { Traits } from './ledger.ts';
 import { COMMAND_BYTES, Witness } from './witness.ts';
 import type { World } from './world.ts';
@@ -71,6 +72,19 @@ export function snapshot({ world, cluster }: Scene): Promise<boolean> {
       return false;
     },
   );
+}
+
+export const exportSnapshot = ({ cluster }: Scene): Promise<unknown> =>
+  cluster.operator.load('ops/operator/archive/export.js').exportSnapshot(cluster.contacts, EXPORT_URL);
+
+/** Ends all servers, and gives the scribes the directories of a new cluster that begins with the export. */
+export async function restoreExport({ cluster }: Scene): Promise<void> {
+  const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
+  const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  cluster.file = cluster.newFile();
+  const homes = cluster.scribes.map((scribe) => ({ scribeId: scribe.name, directory: cluster.directoryOf(scribe) }));
+  cluster.file = (await withArchive({ url: EXPORT_URL }, (it) => restoreFromArchive(it, cluster.file, homes))).cluster;
 }
 
 /** Starts a blank scribe, lets `meanwhile` pass, and has it take the place of the old one, which is gone at once. */

@@ -23,6 +23,7 @@ export class World {
   readonly network: Network;
   readonly files = new Files();
   readonly bucket = new Bucket();
+  readonly exported = new Bucket();
   /** By the directory of their journal. */
   readonly disks = new Map<string, Disk>();
   /** What the scenario did and what the servers logged. */

@@ -1,12 +1,13 @@
-/** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them in files. */
+/** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them. */
 
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { scribeIn } from '../../../net/rpc/status-queries.ts';
-import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
+import { exportSnapshot } from '../../../ops/operator/archive/export.ts';
+import { findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
-import { badOption, filePath, toggle } from '../../options/options.ts';
+import { badOption, filePath, toggle, url } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
-import { formatBytes, formatTable, packProgress, print, printJson } from '../../output.ts';
+import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 
 const parent: ParentCommand = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 
@@ -59,21 +60,23 @@ const listSnapshots = defineCommand({
 const exportSnapshotCommand = defineCommand({
   parent,
   name: 'export',
-  summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
-  examples: ['--cluster data/cluster.json --out backup.snapshot'],
+  summary: 'write the newest snapshot as an archive, from which `init --from` makes a new cluster',
+  examples: ['--cluster data/cluster.json --out monday'],
   options: {
     cluster,
     tls,
-    out: filePath({ description: 'File to write; it must not exist.' }),
+    out: url({ description: 'A folder or s3://BUCKET/PREFIX that has no archive yet.' }),
+    archiveKey: filePath({
+      description:
+        "File with a key to encrypt with; that of the cluster's archive, if records must be read from there.",
+    }),
     json,
   },
-  async run({ out, json: asJson, ...access }) {
-    if (out === undefined) throw badOption('--out is needed: the file to write');
-    const { id, machine, bytes, packBytes } = await exportSnapshot(
-      await readContacts(access),
-      out,
-      packProgress('wrote'),
-    );
+  async run({ out, archiveKey: keyFile, json: asJson, ...access }) {
+    if (out === undefined) throw badOption('--out is needed: the folder to write');
+    const options = { keyFile, progress: stepProgress() };
+    const { id, machine, bytes, packBytes, warnings } = await exportSnapshot(await readContacts(access), out, options);
+    for (const warning of warnings) note(`warning: ${warning}`);
     if (asJson) printJson({ ...id, machine, bytes, ...(packBytes > 0 && { packBytes }) });
     else print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes + packBytes)}`);
     return EXIT.done;

@@ -14,10 +14,8 @@ import {
   readClusterFile,
 } from '../../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../../ops/operator/files/directories.ts';
-import { readSnapshotFile, type SnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
 import { assertNotStarted } from '../../../ops/operator/offline/first-start.ts';
 import { makeCluster, restoreCluster } from '../../../ops/operator/offline/new-cluster.ts';
-import { formatFromSnapshot, restoredFrom } from '../../../ops/operator/offline/restored-cluster.ts';
 import { withAuthority } from '../../../ops/operator/pki/authority.ts';
 import { certifyCluster } from '../../../ops/operator/pki/certificates.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -36,7 +34,7 @@ import {
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
-import { note, packProgress, print, printJson, stepProgress } from '../../output.ts';
+import { note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource, until } from '../../services/archive/options.ts';
 import { describeCertified } from '../change/certificate.ts';
 
@@ -47,8 +45,9 @@ const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
   scribe: scribeList({ description: 'A scribe of the new cluster and where it will listen; repeat for each.' }),
   cluster: filePath({ description: 'Cluster file of an existing cluster; with --only.' }),
-  snapshot: filePath({ description: 'Begin with the state in this file, which `snapshot export` has made.' }),
-  from: archiveSource({ description: 'Begin with the history in this archive: s3://BUCKET/PREFIX or a folder.' }),
+  from: archiveSource({
+    description: 'Begin with the history in this archive or export: s3://BUCKET/PREFIX or a folder.',
+  }),
   until,
   archiveKey,
   archive: url({
@@ -102,12 +101,8 @@ async function certificatesFor(cluster: ClusterFile, settings: Settings<typeof o
 
 interface Made {
   readonly cluster: ClusterFile;
-  readonly backup?: SnapshotFile | null;
   readonly restored?: Restored;
 }
-
-const readBackup = async ({ snapshot }: Settings<typeof options>): Promise<SnapshotFile | null> =>
-  snapshot === undefined ? null : await readSnapshotFile(snapshot, packProgress('checked'));
 
 async function fromArchive(
   settings: Settings<typeof options>,
@@ -144,10 +139,8 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
       );
     }).finally(() => own?.archive.close());
   }
-  const backup = await readBackup(settings);
-  const cluster = backup === null ? created : restoredFrom(created, backup);
-  await makeCluster(dir, cluster, formatOptions(settings), backup, packProgress('restored'));
-  return { cluster, backup };
+  await makeCluster(dir, created, formatOptions(settings));
+  return { cluster: created };
 }
 
 async function formatOne(settings: Settings<typeof options>, file: string, only: string): Promise<Made> {
@@ -168,16 +161,13 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
   );
   if (url !== undefined) {
     const { restored } = cluster;
-    if (restored === undefined || restored.digest !== undefined)
-      throw badOption('the cluster did not begin with an archive');
+    if (restored === undefined) throw badOption('the cluster did not begin with an archive');
     return await fromArchive(settings, { url, clusterId: restored.clusterId }, (archive, how) =>
       restoreFromArchive(archive, cluster, [{ scribeId: only, directory: dir }], how),
     );
   }
-  const backup = await readBackup(settings);
-  if (backup === null) await formatScribe(cluster, only, dir, formatOptions(settings));
-  else await formatFromSnapshot(cluster, only, dir, backup, formatOptions(settings), packProgress('restored'));
-  return { cluster, backup };
+  await formatScribe(cluster, only, dir, formatOptions(settings));
+  return { cluster };
 }
 
 function checkTogether(settings: Settings<typeof options>): void {
@@ -186,8 +176,6 @@ function checkTogether(settings: Settings<typeof options>): void {
   if (settings.tls !== undefined && only === undefined)
     throw badOption('--tls goes with --only; --certificates makes new ones');
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-  if (from !== undefined && settings.snapshot !== undefined)
-    throw badOption('--from and --snapshot exclude each other');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
   if (
@@ -229,7 +217,7 @@ export const init = defineCommand({
   async run(settings) {
     const { cluster: file, only } = settings;
     checkTogether(settings);
-    const { cluster, backup, restored } =
+    const { cluster, restored } =
       file === undefined || only === undefined ? await createAll(settings) : await formatOne(settings, file, only);
     for (const warning of restored?.warnings ?? []) note(`warning: ${warning}`);
     const certificates = only === undefined ? await certificatesFor(cluster, settings) : [];
@@ -247,7 +235,6 @@ export const init = defineCommand({
     }
     for (const { scribeId, address } of formatted)
       print(`formatted scribe ${scribeId} of cluster ${cluster.clusterId}, to listen on ${address}`);
-    if (backup) print(`the cluster begins with the state of ${backup.snapshot.machine} in ${settings.snapshot}`);
     if (restored !== undefined) describeRestored(restored);
     if (certificates.length > 0) describeCertified(certificates, authorityIn(settings.dir));
     else if (only === undefined && !isLocal(cluster))

@@ -6,13 +6,16 @@ import { importServer } from '../../../apps/redis/migration/import-server.ts';
 import { rdbIn } from '../../../apps/redis/replication/snapshot-format.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { newestSnapshot } from '../../../ops/operator/archive/export.ts';
+import { withArchive } from '../../../ops/operator/archive/open.ts';
+import { describePoint } from '../../../ops/operator/archive/wording.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
-import { readSnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
+import { archiveKey, archiveSource } from '../archive/options.ts';
 import { engineOptions } from './options.ts';
 
 const parent: ParentCommand = {
@@ -115,19 +118,25 @@ function throttledProgress(): { update(text: string): void; end(): void } {
 const exportCommand = defineCommand({
   parent,
   name: 'export',
-  summary: 'check a backup, and write the RDB file that is in it',
-  examples: ['backup.snapshot --out dump.rdb'],
+  summary: 'write the newest snapshot in a backup as an RDB file',
+  examples: ['monday --out dump.rdb'],
   operands: ['backup'],
   options: {
-    backup: filePath({ description: 'A file that `snapshot export` has written.', defaultValue: '' }),
+    backup: archiveSource({ description: 'What `snapshot export` has written, or another archive.', defaultValue: '' }),
+    archiveKey,
     out: filePath({ description: 'File to write; it must not exist.' }),
     json,
   },
-  async run({ backup, out, json: asJson }) {
+  async run({ backup, archiveKey: keyFile, out, json: asJson }) {
     if (out === undefined) throw badOption('--out is needed: the file to write');
-    note(`checking ${backup}`);
-    const { capabilities, blocks } = await rdbIn(await readSnapshotFile(backup));
-    await createFile(out, blocks);
+    const capabilities = await withArchive({ url: backup, keyFile }, async (archive) => {
+      const source = await newestSnapshot(archive);
+      const { id, timestampMillis: millis } = source.snapshot;
+      note(`checking and copying the state up to ${describePoint({ index: id.index, millis })}`);
+      const rdb = await rdbIn(source);
+      await createFile(out, rdb.blocks);
+      return rdb.capabilities;
+    });
     if (asJson) printJson({ out, capabilities });
     else print(`wrote ${out}, for a server with ${printable(capabilities)} or a newer one`);
     return EXIT.done;

@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
+import { isUnsupported } from '../../../storage/file-errors.ts';
 
 const MIN_DIRECT_BYTES = 256 * 1024;
 const ALIGNMENT = 4096;
@@ -24,7 +25,7 @@ export class FileWriter {
       try {
         return await writeDirect(path, bytes, chunk, signal);
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error;
+        if (!isUnsupported(error)) throw error;
         this.#mayGoDirect = false;
         await rm(path, { force: true });
       } finally {

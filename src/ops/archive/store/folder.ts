@@ -4,7 +4,7 @@ import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
-import { syncFolder } from '../../../storage/blobs/new-file.ts';
+import { syncFolderIfSupported } from '../../../storage/blobs/new-file.ts';
 import { FileWriter } from './file-writer.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
@@ -37,7 +37,7 @@ export class FolderStore implements Store {
         await rm(beside, { force: true }).catch(() => {});
         throw error;
       }
-      await syncFolder(dirname(path));
+      await syncFolderIfSupported(dirname(path));
     });
   }
 
@@ -84,7 +84,9 @@ export class FolderStore implements Store {
     for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
     // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
     for (const folder of new Set(keys.map((key) => dirname(key))))
-      await this.#run('delete', folder, signal, () => syncFolder(join(this.url, folder)).catch(nullIfMissing));
+      await this.#run('delete', folder, signal, () =>
+        syncFolderIfSupported(join(this.url, folder)).catch(nullIfMissing),
+      );
   }
 
   close(): void {
@@ -106,7 +108,7 @@ export class FolderStore implements Store {
     const firstMade = await mkdir(path, { recursive: true });
     const top = firstMade !== undefined && firstMade.length <= this.url.length ? dirname(firstMade) : this.url;
     for (let directory = path; directory.length > top.length; directory = dirname(directory))
-      await syncFolder(dirname(directory));
+      await syncFolderIfSupported(dirname(directory));
     this.#durable.add(path);
   }
 }

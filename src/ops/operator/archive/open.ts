@@ -41,7 +41,13 @@ export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Pr
   }
 }
 
-/** The archive of a cluster that is being restored, to put packs there. Close the result. */
+/** The ids of the clusters that have an archive at `url`. Rejects with BAD_OPTION or STORE_FAILED. */
+export async function clustersAt(url: string): Promise<string[]> {
+  const store = openStore(url);
+  return await clustersIn(store).finally(() => store.close());
+}
+
+/** The archive of a known cluster, which may be empty. Does no I/O. Close the result. */
 export const openOwnArchive = (url: string, clusterId: string, key: ArchiveKey | null): Archive =>
   new Archive(withRetries(openStore(url)), clusterId, key);
 

@@ -37,7 +37,7 @@ export interface ClusterFile {
   readonly quorums?: Quorums;
   /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
   readonly recovered?: RecoveredFrom;
-  /** Set if the cluster began with a snapshot or the archive of another one. Each initial scribe needs the same. */
+  /** Set if the cluster began with the archive of another one. Each initial scribe needs the same. */
   readonly restored?: RestoredFrom;
   /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
   readonly contacts?: readonly string[];
@@ -54,8 +54,6 @@ export interface RecoveredFrom {
 export interface RestoredFrom {
   readonly clusterId: string;
   readonly id: EntryId;
-  /** Digest of the snapshot, if the history came from a snapshot file. Absent if it came from an archive. */
-  readonly digest?: string;
   /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
   readonly skipped?: readonly number[];
   /** True if the cluster began with expiry and timers held. It may have been released since. */
@@ -190,9 +188,7 @@ export async function formatScribe(
   if (file.restored !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      file.restored.digest === undefined
-        ? 'the cluster began with an archive, and each of its first scribes needs it: run `scriptorium init --from`'
-        : 'the cluster began with a snapshot, and each of its first scribes needs it: run `scriptorium init --snapshot`',
+      'the cluster began with an archive, and each of its first scribes needs it: run `scriptorium init --from`',
     );
   const member = memberOf(file, scribeId);
   makeDirectory(directory);
@@ -280,14 +276,13 @@ function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError)
 }
 
 function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
-  const { clusterId, digest, skipped, signatures, firstIndex, ...rest } = (value ?? {}) as Partial<
+  const { clusterId, skipped, signatures, firstIndex, ...rest } = (value ?? {}) as Partial<
     Record<keyof RestoredFrom, unknown>
   >;
   const id = parseEntryId(rest.id);
   const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
   if (!isHex(clusterId) || !isAfter)
     throw bad('restored must have clusterId, id with index and term, and a higher firstIndex');
-  if (digest !== undefined && typeof digest !== 'string') throw bad('restored.digest must be text');
   const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
   if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
     throw bad('restored.skipped must be a list of indexes up to that of id');
@@ -296,7 +291,6 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
   return {
     clusterId,
     id,
-    ...(digest !== undefined && { digest }),
     ...(skipped !== undefined && { skipped }),
     ...(rest.holds === true && { holds: true }),
     ...parseOwnArchive(rest, bad),

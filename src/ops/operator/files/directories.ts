@@ -5,8 +5,8 @@ import { chmod, chown, link, mkdir, open, readdir, rename, rm, stat, writeFile }
 import { dirname, join } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { BLOBS_FOLDER } from '../../../storage/blobs/folder.ts';
-import { syncFolder } from '../../../storage/blobs/new-file.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
+import { syncFolder, syncFolderIfSupported } from '../../../storage/blobs/new-file.ts';
+import { cannotMake, codeOf, isUnsupported } from '../../../storage/file-errors.ts';
 
 type Content = string | AsyncIterable<Uint8Array>;
 
@@ -64,15 +64,26 @@ export async function createDirectory(
 export async function createFile(path: string, content: Content): Promise<void> {
   if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' }); // before `content` is asked for much
   await writeWhole(path, content, async (beside) => {
-    await link(beside, path);
+    await linkOrRename(beside, path);
     try {
-      await rm(beside);
-      await syncFolder(dirname(path));
+      await rm(beside, { force: true });
+      await syncFolderIfSupported(dirname(path));
     } catch (cause) {
-      await rm(path, { force: true }); // safe to delete: `link` has just created this file and never replaces another
+      await rm(path, { force: true }); // safe to delete: this call has just created the file
       throw cause;
     }
   });
+}
+
+/** Only a hard link refuses a name that is taken in the same step. Linux says EPERM where there are none. */
+async function linkOrRename(from: string, to: string): Promise<void> {
+  try {
+    await link(from, to);
+  } catch (error) {
+    if (codeOf(error) !== 'EPERM' && !isUnsupported(error)) throw error;
+    if (existsSync(to)) throw cannotMake(to, { code: 'EEXIST' });
+    await rename(from, to);
+  }
 }
 
 /**

@@ -2,32 +2,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cannotMake } from '../../../storage/file-errors.ts';
-import type { PackProgress } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../archive/restore.ts';
 import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
-import type { SnapshotFile } from '../files/snapshot-file.ts';
-import { formatFromSnapshot } from './restored-cluster.ts';
 
-/**
- * The cluster begins with the snapshot in `backup`, if there is one. Rejects with NOT_EMPTY if a directory holds data. After
- * any error, the directories formatted so far are emptied.
- */
-export async function makeCluster(
-  directory: string,
-  cluster: ClusterFile,
-  options: FormatOptions,
-  backup: SnapshotFile | null = null,
-  progress?: PackProgress,
-): Promise<void> {
+/** Rejects with NOT_EMPTY if a directory holds data. After any error, the directories formatted so far are emptied. */
+export async function makeCluster(directory: string, cluster: ClusterFile, options: FormatOptions): Promise<void> {
   makeDirectory(directory);
   const formatted: string[] = [];
   try {
     for (const { scribeId } of cluster.scribes) {
       const home = join(directory, scribeId);
-      if (backup === null) await formatScribe(cluster, scribeId, home, options);
-      else await formatFromSnapshot(cluster, scribeId, home, backup, options, progress);
+      await formatScribe(cluster, scribeId, home, options);
       formatted.push(home);
     }
     await writeClusterFile(join(directory, 'cluster.json'), cluster);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -165,8 +165,10 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       assertEnded(await scriptorium('redis', 'export', backup, '--out', out), 0, /checking/);
       const plain = await startSource('--dir', dirname(out), '--dbfilename', 'out.rdb');
       assert.deepEqual(await contentsOf(plain.client).finally(plain.stop), await contentsOf(source.client));
-      writeFileSync(backup, readFileSync(backup).subarray(0, -1));
-      assertEnded(await scriptorium('redis', 'export', backup, '--out', scratch('none')), 1, /BAD_SNAPSHOT/);
+      const files = readdirSync(backup, { recursive: true, encoding: 'utf8' }).sort();
+      const part = `${backup}/${files.findLast((name) => name.includes('/parts/'))}`;
+      writeFileSync(part, readFileSync(part).subarray(0, -1));
+      assertEnded(await scriptorium('redis', 'export', backup, '--out', scratch('none')), 3, /CORRUPT/);
       assert.ok(!existsSync(scratch('none')));
       await empty();
     });

@@ -19,13 +19,14 @@ const CALLED = {
   'apps/logs/state/machine.js': () => import('../../../../src/apps/logs/state/machine.ts'),
   'node/machine/thread.js': () => import('../../../../src/node/machine/thread.ts'),
   'ops/operator/control/snapshots.js': () => import('../../../../src/ops/operator/control/snapshots.ts'),
-  'ops/operator/files/snapshot-file.js': () => import('../../../../src/ops/operator/files/snapshot-file.ts'),
+  'ops/operator/archive/export.js': () => import('../../../../src/ops/operator/archive/export.ts'),
   'ops/operator/control/members.js': () => import('../../../../src/ops/operator/control/members.ts'),
   'ops/operator/control/skip.js': () => import('../../../../src/ops/operator/control/skip.ts'),
   'ops/operator/files/cluster-file.js': () => import('../../../../src/ops/operator/files/cluster-file.ts'),
   'ops/operator/monitor/cluster-status.js': () => import('../../../../src/ops/operator/monitor/cluster-status.ts'),
   'ops/operator/monitor/overview.js': () => import('../../../../src/ops/operator/monitor/overview.ts'),
-  'ops/operator/offline/restored-cluster.js': () => import('../../../../src/ops/operator/offline/restored-cluster.ts'),
+  'ops/operator/archive/restore.js': () => import('../../../../src/ops/operator/archive/restore.ts'),
+  'ops/operator/archive/open.js': () => import('../../../../src/ops/operator/archive/open.ts'),
   'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
 };
 

@@ -1,4 +1,4 @@
-/** The files of all simulated machines, apart from journals and blobs: modules, backups, notes of scribes. No crash harms them. */
+/** The files of all simulated machines, apart from journals and blobs: modules, cluster files, notes of scribes. No crash harms them. */
 import { constants, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
@@ -77,11 +77,6 @@ export class Files {
 
   #open(path: string): object {
     const nothing = async (): Promise<void> => {};
-    const read = async (into: Buffer, offset: number, length: number, position: number): Promise<object> => ({
-      bytesRead: this.read(path)
-        .subarray(position, position + length)
-        .copy(into, offset),
-    });
-    return { path, read, sync: nothing, close: nothing };
+    return { path, sync: nothing, close: nothing };
   }
 }

@@ -91,7 +91,8 @@ export function folderCalls(owner: Process, disk: Disk, folder: Folder) {
   return {
     mkdir: () => later(() => {}),
     readdir: () => later(() => [...folder.files.keys()]),
-    stat: (path: string) => later(() => ({ size: find(path).bytes.length })),
+    stat: (path: string) =>
+      later(() => (owner.world.disks.has(path) ? { dev: path } : { size: find(path).bytes.length })),
     readFile: (path: string) => later(() => Buffer.from(find(path).bytes)),
     rm: (path: string, { force = false } = {}) =>
       later(() => (force || find(path)) && folder.files.delete(basename(path))),

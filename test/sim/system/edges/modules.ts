@@ -7,6 +7,7 @@ import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/
 import type { Descriptor } from './folder.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
+import { EXPORT_URL } from './store.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
 
 const real = createRequire(import.meta.url);
@@ -36,7 +37,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:ops/archive/store/open.js': () => ({
       checkStoreUrl: (url: string) => url,
-      openStore: () => world.bucket.storeOf(owner),
+      openStore: (url: string) => (url === EXPORT_URL ? world.exported : world.bucket).storeOf(owner),
     }),
     'simulated:net/links/transport/select.js': () => ({
       selectTransport: async () => world.network.transportOf(owner),

@@ -4,6 +4,9 @@ import { ScriptoriumError } from '../../../../src/base/errors.ts';
 import type { Store } from '../../../../src/ops/archive/store/store.ts';
 import type { Process } from './process.ts';
 
+/** The one URL that names another store than the cluster's archive. */
+export const EXPORT_URL = '/simulated/export';
+
 export class Bucket {
   readonly objects = new Map<string, Buffer>();
   maxDelayMillis = 40;

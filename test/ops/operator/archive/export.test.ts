@@ -1,0 +1,84 @@
+/** An export is an archive with one snapshot. It is whole or holds nothing, on any file system, and never goes over another. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { constants, promises, readFileSync, statSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { createKeyFile } from '../../../../src/ops/archive/key-file.ts';
+import { exportSnapshot } from '../../../../src/ops/operator/archive/export.ts';
+import { withArchive } from '../../../../src/ops/operator/archive/open.ts';
+import { formatScribe } from '../../../../src/ops/operator/files/cluster-file.ts';
+import { createFile } from '../../../../src/ops/operator/files/directories.ts';
+import { indexLeap } from '../../../../src/ops/operator/offline/index-leap.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { archivedCluster, damage, restore } from './archived.ts';
+
+const { open, rename } = promises;
+const refuse = (code: string): Promise<never> => Promise.reject(Object.assign(new Error(code), { code }));
+
+function replaceCalls(context: TestContext, calls: Partial<typeof promises>): void {
+  const real = Object.fromEntries(Object.keys(calls).map((name) => [name, Reflect.get(promises, name)]));
+  const use = (some: object): void => {
+    Object.assign(promises, some);
+    syncBuiltinESMExports();
+  };
+  use(calls);
+  context.after(() => use(real));
+}
+
+test('an export', async (context) => {
+  const { where, write, worker } = await archivedCluster(context);
+  const contacts = { ...where, workers: [] };
+  await write(randomBytes(200_000).toString('hex'));
+  const { id } = await worker.takeSnapshot();
+  await write('too late');
+
+  await context.test('needs no hard links, no direct I/O and no fsync of directories', async (inner) => {
+    const url = temporaryDirectory();
+    replaceCalls(inner, {
+      link: () => refuse('EPERM'),
+      async open(path, flags, mode) {
+        if (!String(path).startsWith(url)) return await open(path, flags, mode);
+        if (Number(flags) & constants.O_DIRECT) return await refuse('ENOTSUP');
+        const file = await open(path, flags, mode);
+        return statSync(path).isDirectory() ? Object.assign(file, { sync: () => refuse('EINVAL') }) : file;
+      },
+    });
+    await exportSnapshot(contacts, url);
+    const { cluster } = await withArchive({ url }, restore);
+    assert.deepEqual(cluster.restored?.id, id);
+    await assert.rejects(formatScribe(cluster, 'a', temporaryDirectory()), { message: /init --from/ });
+    await createFile(join(url, 'dump.rdb'), 'a file');
+    assert.equal(readFileSync(join(url, 'dump.rdb'), 'utf8'), 'a file');
+  });
+
+  await context.test('holds nothing if it is interrupted, can be repeated, and is never overwritten', async () => {
+    const [url, keyFile] = [temporaryDirectory(), join(temporaryDirectory(), 'key')];
+    await createKeyFile(keyFile);
+    await assert.rejects(exportSnapshot(contacts, url, { progress: () => assert.fail('stopped') }), /stopped/);
+    await assert.rejects(withArchive({ url }, restore), { code: 'BAD_OPTION' });
+    await exportSnapshot(contacts, url, { keyFile });
+    await assert.rejects(exportSnapshot(contacts, url), { code: 'NOT_EMPTY' });
+    await assert.rejects(withArchive({ url }, restore), { code: 'WRONG_KEY' });
+    assert.deepEqual((await withArchive({ url, keyFile }, restore)).warnings, []);
+  });
+
+  await context.test('fails if the store does not give back what was written', async (inner) => {
+    replaceCalls(inner, {
+      async rename(from, to) {
+        if (String(to).includes('/parts/')) damage(String(from));
+        await rename(from, to);
+      },
+    });
+    await assert.rejects(exportSnapshot(contacts, temporaryDirectory()), { code: 'CORRUPT', message: /give back/ });
+  });
+});
+
+test('a second restore of one backup begins above all that the first can have reached', () => {
+  assert.ok(indexLeap(0, 61_000) >= indexLeap(0, 1000) + 60 * 1_000_000);
+});
+
+test('a backup from a clock that stood at 1970 leaves indexes that can name a session', () => {
+  assert.ok(indexLeap(0, Date.now()) < 2 ** 47);
+});
