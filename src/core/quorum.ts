@@ -74,6 +74,13 @@ export const membersOf = (configuration: Configuration): readonly ScribeMember[]
     ? votersOf(configuration)
     : distinct([...votersOf(configuration), ...configuration.target.scribes]);
 
+/** Where a scribe finds the other members. One that it replaces may have had its address, and is not to be found there. */
+export function peerAddressesOf(configuration: Configuration, storageUuid: StorageUuid): readonly string[] {
+  const members = membersOf(configuration);
+  const own = members.find((member) => member.storageUuid === storageUuid);
+  return [...new Set(members.map(({ address }) => address))].filter((address) => address !== own?.address);
+}
+
 export const isVoter = (configuration: Configuration, storageUuid: StorageUuid): boolean =>
   votersOf(configuration).some((scribe) => scribe.storageUuid === storageUuid);
 

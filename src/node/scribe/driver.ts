@@ -18,9 +18,9 @@ import type {
   ScribeStart,
 } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
-import { membersOf } from '../../core/quorum.ts';
+import { peerAddressesOf } from '../../core/quorum.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
-import { type Batch, isStub, lastIndex } from '../../core/types.ts';
+import { type Batch, type Configuration, isStub, lastIndex } from '../../core/types.ts';
 import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
 import { SpaceQueue } from './space-queue.ts';
 
@@ -72,6 +72,8 @@ export class ScribeDriver {
   #grantedMillis: number | null = null;
   #cancelRenewal: (() => void) | null = null;
   #whyNoFastPath: string | null = null;
+  /** The configuration whose members are dialled; null until a link to one of them was needed. */
+  #dialledIn: Configuration | null = null;
 
   constructor(options: ScribeDriverOptions) {
     const { store, start, timing, clock } = options;
@@ -217,6 +219,7 @@ export class ScribeDriver {
     for (const { to, message } of sends) {
       if (!this.#options.send(to, message) && to.startsWith('scribe:')) this.#wantPeers();
     }
+    if (this.#dialledIn !== null && this.#dialledIn !== this.#core.peers.configuration) this.#wantPeers();
     for (const read of reads)
       this.#store.read(read, (batches) => this.step({ kind: 'logRead', token: read.token, batches }));
   }
@@ -257,10 +260,9 @@ export class ScribeDriver {
     );
   }
 
-  /** Connect to all other scribes. Called when a message to one of them cannot be sent, because there is no link. */
+  /** Connect to all other scribes, once a message to one of them has found no link, and to no former member. */
   #wantPeers(): void {
-    const { storageUuid } = this.#options.start;
-    const others = membersOf(this.#core.peers.configuration).filter((scribe) => scribe.storageUuid !== storageUuid);
-    this.#options.want(new Set(others.map(({ address }) => address)));
+    this.#dialledIn = this.#core.peers.configuration;
+    this.#options.want(new Set(peerAddressesOf(this.#dialledIn, this.#options.start.storageUuid)));
   }
 }

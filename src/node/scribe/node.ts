@@ -4,7 +4,7 @@ import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import { isNonVoter, membersOf } from '../../core/quorum.ts';
+import { isNonVoter, membersOf, peerAddressesOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, EntryId, Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
@@ -360,7 +360,7 @@ export class ScribeNode {
         archive,
         isJoining,
         access: { clusterId, security: opened.security },
-        peers: () => (running.core.mayStore ? others().map(({ address }) => address) : null),
+        peers: () => (running.core.mayStore ? peerAddressesOf(running.core.peers.configuration, storageUuid) : null),
         enough: () => Math.max(1, others().length - storageOf(running.core.peers.configuration).quorum + 1),
         ...factsOfLog(running, journal),
         hasSpaceFor: (bytes) => start.hasSpaceFor(bytes),

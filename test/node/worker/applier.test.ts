@@ -116,6 +116,7 @@ test('R33: nothing after a poison entry is applied, also when it is skipped, unt
   });
   applier.push([command(1, 'x'), command(2, 'exit')]);
   poison.skip(2);
+  applier.discard();
   applier.push([command(3, 'x')]);
   assert.equal(applier.handed, 1);
   applier.stop(null);

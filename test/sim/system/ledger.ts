@@ -14,10 +14,12 @@ export interface Traits {
   readonly flawFrom: number;
   /** The only worker that can load it, as if the others lacked a native package. */
   readonly onlyOn?: string;
+  /** The only worker that survives `POISON`, as if it had more memory. */
+  readonly survivesOn?: string;
 }
 
-/** A command that ends the thread. */
-export const POISON = Uint8Array.of(0);
+/** The number of a command that ends the thread. */
+export const POISON = 2 ** 32 - 1;
 
 /** A command's number, and the version that applied it. */
 export type Line = readonly [command: number, version: number];
@@ -29,14 +31,15 @@ export function answerTo(lines: readonly Line[]): string {
   return `${lines.length} ${lines.at(-1)} ${hash}`;
 }
 
-function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom, onlyOn }: Traits): StateMachine {
+function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom, onlyOn, survivesOn }: Traits): StateMachine {
   if (onlyOn !== undefined && onlyOn !== process.title) throw new Error('a package is not installed');
   let lines: Line[] = [];
   const shows = (one: Traits['flaw']): boolean => flaw === one && lines.length >= flawFrom;
   return {
     apply(command) {
-      if (command.length === 1) process.exit(1);
-      lines.push([Buffer.from(command.subarray(0, 4)).readUInt32LE(), version]);
+      const number = Buffer.from(command.subarray(0, 4)).readUInt32LE();
+      if (number === POISON && survivesOn !== process.title) process.exit(1);
+      lines.push([number, version]);
       return Buffer.from(answerTo(lines));
     },
     read: () => Buffer.from(JSON.stringify(lines)),
@@ -58,4 +61,4 @@ function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom, onlyOn }: Tr
 
 /** The text of a module with these traits. */
 export const sourceOf = (traits: Traits): string =>
-  `export default () => { ${answerTo}; return (${ledger})(${JSON.stringify(traits)}); };`;
+  `export default () => { const POISON = ${POISON}; ${answerTo}; return (${ledger})(${JSON.stringify(traits)}); };`;

@@ -1,6 +1,7 @@
 /** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 
@@ -22,6 +23,7 @@ const WRONG_ORIGIN = {
 
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ZONE_MUTANTS,
+  ...RESTART_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',
     scenario: 'deploys',
@@ -48,13 +50,6 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'stopped-after-skip',
     seed: 1,
     patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'poison.stuckAt === index ||', replace: '' }],
-  },
-  {
-    name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',
-    scenario: 'poison',
-    caughtBy: 'apply-order',
-    seed: 1,
-    patches: [{ file: 'node/worker/apply/applier.js', find: 'batch.firstIndex !== this.#taken + 1 ||', replace: '' }],
   },
   {
     name: 'a worker that has stopped takes over from another one that has stopped',

@@ -8,6 +8,7 @@ import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
+import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
 import {
   begin,
   disturb,
@@ -214,7 +215,7 @@ async function poison(world: World): Promise<void> {
     return witness.told.length >= writes && reasons.every((reason) => reason === null);
   };
   for (let round = 0; round < 2; round++) {
-    const answer = await client.propose(POISON, { deadlineMillis: 2000 }).catch(() => null);
+    const answer = await client.propose(commandOf(POISON, 4), { deadlineMillis: 2000 }).catch(() => null);
     demand(answer === null, 'poison-answered', () => `at ${answer?.index}`);
     if (random.chance(0.5)) await disturb(stage);
     const writes = witness.told.length + 10;
@@ -434,6 +435,9 @@ export const SCENARIOS = {
   swaps,
   missingCode,
   poison,
+  lateSkip,
+  missedSwap,
+  reusedAddress,
   rot,
   lostObjects,
   feed,

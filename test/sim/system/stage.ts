@@ -92,10 +92,12 @@ export async function replaceScribe(
   { world, cluster }: Scene,
   position: number,
   meanwhile: (old: Scribe) => Promise<void>,
+  isAtOldAddress = false,
 ): Promise<void> {
   const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('ops/operator/control/members.js');
   const old = cluster.scribes[position] as Scribe;
-  const fresh = { name: `${old.name}n`, port: old.port + 10, process: null, node: null };
+  const fresh = { name: `${old.name}n`, port: old.port + (isAtOldAddress ? 0 : 10), process: null, node: null };
+  if (isAtOldAddress) cluster.kill(old);
   await cluster.operator
     .load('ops/operator/files/cluster-file.js')
     .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));

@@ -27,8 +27,6 @@ interface AdminCommandsOptions {
 }
 
 export class AdminCommands implements DriverObserver {
-  /** True if the state has met an entry that is skipped now, so that it is about to be rebuilt. */
-  isStateOutdated = false;
   readonly #driver: WorkerDriver;
   readonly #options: AdminCommandsOptions;
   /** Who waits for an order of this leader to take effect, by its place in the log. */
@@ -115,7 +113,7 @@ export class AdminCommands implements DriverObserver {
     const { poison, clock, restart } = this.#options;
     const hasMet = poison.stuckAt === index || this.#driver.applier.handed >= index;
     if (!poison.skip(index) || !hasMet) return;
-    this.isStateOutdated = true;
+    this.#driver.applier.discard();
     clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#driver.isStopped) return;
       this.#driver.stop();

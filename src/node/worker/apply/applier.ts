@@ -65,8 +65,6 @@ export class Applier {
   readonly #handlers: ApplierHandlers;
   #cancelSweep: (() => void) | null = null;
   #queue: Batch[] = [];
-  /** Index of the last entry that came into the queue. */
-  #taken: Index;
   #runs = 0;
   #applied: Index;
   #handed: Index;
@@ -85,10 +83,10 @@ export class Applier {
   #pauses = 0;
   #pausing: { resolve(): void; reject(error: unknown): void }[] = [];
   #stopped: { readonly error: unknown } | null = null;
+  #whyDiscarded: ScriptoriumError | null = null;
 
   /** `applied`: index of the last entry that the state machine has applied already, as part of a snapshot. */
   constructor(host: ApplyTarget, clock: Clock, applied: Index, poison: PoisonEntries, handlers: ApplierHandlers) {
-    this.#taken = applied;
     this.#applied = applied;
     this.#handed = applied;
     this.#poison = poison;
@@ -112,7 +110,11 @@ export class Applier {
 
   /** Why nothing more is applied; null if the state machine goes on. */
   get unavailableReason(): ScriptoriumError | null {
-    return this.#poison.unavailableReason;
+    return this.#whyDiscarded ?? this.#poison.unavailableReason;
+  }
+
+  get isDiscarded(): boolean {
+    return this.#whyDiscarded !== null;
   }
 
   /** Some of the last queries that the state machine has answered. */
@@ -142,14 +144,10 @@ export class Applier {
     }
   }
 
-  /** Leaves out a poison entry and all that follow, also when it is skipped: then the state machine starts again. */
+  /** Leaves out a poison entry and all that follow. */
   push(batches: readonly Batch[]): void {
     const stuckAt = this.#poison.stuckAt ?? Number.POSITIVE_INFINITY;
-    for (const batch of batches) {
-      if (batch.firstIndex !== this.#taken + 1 || lastIndex(batch) >= stuckAt) continue;
-      this.#queue.push(batch);
-      this.#taken = lastIndex(batch);
-    }
+    for (const batch of batches) if (lastIndex(batch) < stuckAt) this.#queue.push(batch);
     this.#pump();
   }
 
@@ -162,6 +160,12 @@ export class Applier {
     this.#queries.push({ index, query, until, reader });
     this.#sweepLater();
     if (this.#queries.length === 1) this.#clock.afterThis(() => this.#serve()); // send concurrent queries together
+  }
+
+  /** The state has met an entry that is skipped now. No further query or command gets its answer from it (R33). */
+  discard(): void {
+    this.#whyDiscarded = new ScriptoriumError('NO_LEADER', 'the state is being rebuilt without a skipped entry; retry');
+    this.stop(this.#whyDiscarded);
   }
 
   stop(error: unknown): void {

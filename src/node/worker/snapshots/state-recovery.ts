@@ -1,14 +1,17 @@
 /**
  * Finds the state with which a worker starts: the newest proven snapshot. If that cannot be restored, the next
- * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it.
+ * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it. The first scribe to
+ * answer may be far behind, so a worker never gives up on its word alone.
  */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../base/format.ts';
 import type { Logger } from '../../../base/log.ts';
-import type { PeerKey, ProbeReply } from '../../../core/messages.ts';
-import { membersOf } from '../../../core/quorum.ts';
-import type { Index, LoggedConfiguration } from '../../../core/types.ts';
+import { type PeerKey, type ProbeReply, scribeKey } from '../../../core/messages.ts';
+import { membersOf, votersOf } from '../../../core/quorum.ts';
+import { compareIds, type Index, type LoggedConfiguration } from '../../../core/types.ts';
+import { listObjects, storageOf } from '../../../net/rpc/objects.ts';
+import { withPeers } from '../../../net/rpc/peers.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Access } from '../../../net/security.ts';
 import { idOfSnapshot, type ObjectId } from '../../../wire/objects.ts';
@@ -18,7 +21,7 @@ import { restoreFrom } from './restore.ts';
 
 /** After this time, all scribes are asked again, and any of them will do. */
 const AGAIN_MILLIS = 1000;
-/** Errors that no other scribe can cure. */
+/** Errors that no other copy of the snapshot can cure. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
 
 export interface InitialState {
@@ -53,6 +56,9 @@ export class StateRecovery {
   #needs: Index;
   #isBusy = false;
   #restoring: Restoring | null = null;
+  #whyWaiting: string | null = null;
+  /** The newest configuration that a scribe has told. */
+  #newest: LoggedConfiguration | null = null;
   #cancel: () => void = () => {};
   readonly #ending = new AbortController();
 
@@ -64,6 +70,7 @@ export class StateRecovery {
 
   /** Says how far the restoring of a snapshot has come, which takes long for a large state. Null if none is under way. */
   get underWay(): ScriptoriumError | null {
+    if (this.#whyWaiting !== null) return new ScriptoriumError('NO_QUORUM', this.#whyWaiting);
     if (this.#restoring === null) return null;
     const { snapshot, address, readBytes } = this.#restoring;
     const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} are read from ${address}`;
@@ -82,6 +89,7 @@ export class StateRecovery {
    * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
    */
   async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<InitialState | null> {
+    if (this.#newest === null || compareIds(configuration.id, this.#newest.id) > 0) this.#newest = configuration;
     if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0) return null;
     this.#isBusy = true;
     const address = this.#options.whereIs(from) ?? '';
@@ -145,13 +153,42 @@ export class StateRecovery {
       unusable.clear();
     } catch (error) {
       unusable.add(idOfSnapshot(snapshot));
-      if (!isScriptoriumError(error) || OWN_ERRORS.includes(error.code)) throw error;
+      if (!isScriptoriumError(error)) throw error;
+      if (OWN_ERRORS.includes(error.code)) {
+        if (!(await this.#isSuperseded(snapshot, error))) throw error;
+        throw new ScriptoriumError(
+          'RANGE_GONE',
+          `there is a newer snapshot than that up to entry ${snapshot.id.index}`,
+        );
+      }
       log.warn({ index: snapshot.id.index, error: error.message }, 'a scribe does not deliver its snapshot');
       await pause(AGAIN_MILLIS); // the state machine has a part of it, so only a new one can try again
       throw error;
     } finally {
       this.#restoring = null;
     }
+  }
+
+  /** Whether a newer snapshot is left to try. Waits until one is found, or the silent scribes are too few to have stored one. */
+  async #isSuperseded(failed: Snapshot, { message }: ScriptoriumError): Promise<boolean> {
+    const { access, log, unusable, whereIs } = this.#options;
+    const { signal } = this.#ending;
+    const isBetter = (other: Snapshot) => other.id.index > failed.id.index && !unusable.has(idOfSnapshot(other));
+    for (; !signal.aborted; await pause(AGAIN_MILLIS)) {
+      const { configuration } = this.#newest as LoggedConfiguration;
+      const { quorum } = storageOf(configuration);
+      const voters = votersOf(configuration).map(
+        ({ storageUuid, address }) => whereIs(scribeKey(storageUuid)) ?? address,
+      );
+      const { answers } = await withPeers(access, voters, signal, listObjects);
+      if (answers.some(({ objects }) => objects.some(({ proven }) => proven && isBetter(proven.snapshot)))) return true;
+      const unheard = voters.filter((voter) => !answers.some(({ address }) => address === voter));
+      if (unheard.length < quorum) return false;
+      const why = `the snapshot up to entry ${failed.id.index} cannot be restored (${message}), but the scribes at ${unheard.join(', ')} may have a newer one; start them`;
+      if (why !== this.#whyWaiting) log.warn({ reason: why }, 'waiting for more scribes');
+      this.#whyWaiting = why;
+    }
+    return false;
   }
 }
 

@@ -22,15 +22,15 @@ export class SnapshotStorage {
     worker: RunningWorker,
     prove: (storage: SnapshotStorage) => Promise<Snapshot>,
   ): Promise<Snapshot> {
-    const { options, adminCommands, signal } = worker;
+    const { options, driver, signal } = worker;
     const storage = new SnapshotStorage(worker);
     try {
       const snapshot = await prove(storage);
-      if (adminCommands.isStateOutdated)
+      if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
       // The snapshot may name bodies that are only in the log. Those from before this worker's start were kept for an earlier one.
-      const { lastBody } = worker.driver.tally;
+      const { lastBody } = driver.tally;
       if (lastBody !== null)
         await withPeers(options.access, scribes, signal, (links) => keepBodies(links, quorum, lastBody));
       await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);

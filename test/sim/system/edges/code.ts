@@ -22,6 +22,7 @@ const CALLED = {
   'ops/operator/archive/export.js': () => import('../../../../src/ops/operator/archive/export.ts'),
   'ops/operator/control/members.js': () => import('../../../../src/ops/operator/control/members.ts'),
   'ops/operator/control/skip.js': () => import('../../../../src/ops/operator/control/skip.ts'),
+  'ops/operator/control/swap.js': () => import('../../../../src/ops/operator/control/swap.ts'),
   'ops/operator/files/cluster-file.js': () => import('../../../../src/ops/operator/files/cluster-file.ts'),
   'ops/operator/monitor/cluster-status.js': () => import('../../../../src/ops/operator/monitor/cluster-status.ts'),
   'ops/operator/monitor/overview.js': () => import('../../../../src/ops/operator/monitor/overview.ts'),

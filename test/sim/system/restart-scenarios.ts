@@ -1,0 +1,132 @@
+/** A server starts, and the first thing that it learns is out of date. */
+import { pathToFileURL } from 'node:url';
+import { demand } from '../violation.ts';
+import { type Line, POISON, sourceOf } from './ledger.ts';
+import type { SystemMutant } from './mutants.ts';
+import { begin, dropLog, PROGRESS, replaceScribe, snapshot } from './stage.ts';
+import { commandOf } from './witness.ts';
+import type { World } from './world.ts';
+
+/** R33: a worker that survives a skipped command applies it before it reads the order to skip it. Nobody may see that state. */
+export async function lateSkip(world: World): Promise<void> {
+  const { cluster, witness, random } = await begin(world, { survivesOn: 'w2' }, 1);
+  const first = cluster.workers[0]!;
+  await witness.rest();
+  cluster.workerOptions = { snapshotLogBytes: 0 };
+  cluster.kill(first);
+  cluster.startAll();
+  const client = await cluster.connect('poisoner');
+  await witness.propose(client);
+  // Large, so that it is read in another piece than the order.
+  await client.propose(commandOf(POISON, 900_000), { deadlineMillis: 50 }).catch(() => {});
+  const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
+  const isCured = await world.until(60_000, async () => {
+    const index = /skip --index (\d+)/.exec(`${first.node?.whyNotReady()}`)?.[1];
+    if (index !== undefined) await skipEntry(cluster.contacts, Number(index)).catch(() => {});
+    return await witness.propose(client);
+  });
+  demand(isCured, 'stopped-after-skip', () => `${world.trace.at(-1)}`);
+
+  const survivor = cluster.addWorker();
+  for (let round = 0; round < 4; round++) {
+    cluster.kill(survivor);
+    if (round === 2) cluster.kill(first); // from now on the survivor leads, and answers commands too
+    cluster.startWorker(survivor);
+    await world.until(5000, () => survivor.node !== null, 5);
+    const calls = Array.from({ length: 40 }, async () => {
+      await world.sleep(random.integer(0, 800));
+      if (random.chance(0.2)) await witness.propose(client);
+      const lines: Line[] = JSON.parse(Buffer.from(await survivor.node!.read(Buffer.of(0))).toString());
+      demand(!lines.some(([command]) => command === POISON), 'skipped-command-seen', () => `at start ${round}`);
+    });
+    await Promise.all(calls);
+  }
+  await witness.judge();
+}
+
+/** A scribe misses a swap, and is the first that is back after a power failure. The workers have only the new module. */
+export async function missedSwap(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const behind = random.pick(cluster.scribes);
+  if (random.chance(0.8)) await snapshot(stage);
+  await witness.rest();
+  cluster.kill(behind);
+  const pathOn = (name: string): string => `/simulated/${name}/ledger-2.js`;
+  for (const { name } of cluster.workers) world.files.write(pathOn(name), sourceOf({ ...cluster.image, version: 2 }));
+  await cluster.operator.load('ops/operator/control/swap.js').swapMachine(cluster.contacts, pathOn('w1'));
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  cluster.workerOptions = { machine: { module: pathToFileURL(pathOn('w1')) } };
+  cluster.startScribe(behind);
+  for (const worker of cluster.workers) cluster.startWorker(worker);
+  await world.sleep(random.integer(500, 5000));
+  cluster.startAll();
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  const ending = () => world.trace.find((line) => line.includes('gives up'));
+  demand(ending() === undefined, 'worker-gives-up', () => `${ending()}`);
+  await witness.judge();
+
+  // A worker that really has the wrong module must still say so and end.
+  world.files.write('/simulated/other.js', sourceOf(cluster.image));
+  cluster.workerOptions = { machine: { module: pathToFileURL('/simulated/other.js') } };
+  cluster.kill(behind);
+  cluster.startWorker(cluster.addWorker());
+  demand(await world.until(5000, () => ending() !== undefined), PROGRESS, () => 'a wrong module is not refused');
+}
+
+/** A scribe is replaced at its old address, and then another at a new one. Nobody goes on dialling those that have gone. */
+export async function reusedAddress(world: World): Promise<void> {
+  const stage = await begin(world, {}, 2);
+  const { cluster, witness, random } = stage;
+  if (random.chance(0.3)) await dropLog(stage);
+  for (const position of [0, 1]) {
+    await snapshot(stage);
+    // New workers have no old entries in memory, so the blank scribe must get them from its peers.
+    for (const worker of cluster.workers) cluster.kill(worker);
+    cluster.startAll();
+    await replaceScribe(stage, position, () => witness.demandWrites(5, PROGRESS), position === 0);
+    const inVain = () =>
+      cluster.scribes.flatMap(({ node }) => node!.status().links.wanted.filter(({ state }) => state === 'waiting'));
+    await world.sleep(3000);
+    demand(inVain().length === 0, 'dials-in-vain', () => JSON.stringify(inVain()));
+    const isHealthy = await world.until(30_000, async () => (await cluster.findings()).length === 0);
+    demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
+  }
+  const toItself = world.trace.find((line) => line.includes('a link to oneself'));
+  demand(toItself === undefined, 'dials-in-vain', () => `${toItself}`);
+  await witness.judge();
+}
+
+export const RESTART_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a state with a skipped command serves until it is rebuilt',
+    scenario: 'lateSkip',
+    caughtBy: 'skipped-command-seen',
+    seed: 1,
+    patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'this.#driver.applier.discard();', replace: '' }],
+  },
+  {
+    name: 'a worker gives up over the snapshot of a single scribe',
+    scenario: 'missedSwap',
+    caughtBy: 'worker-gives-up',
+    seed: 1,
+    patches: [
+      { file: 'node/worker/snapshots/state-recovery.js', find: 'if (unheard.length < quorum)', replace: 'if (true)' },
+    ],
+  },
+  {
+    name: 'a scribe goes on dialling the peers that it had at first',
+    scenario: 'reusedAddress',
+    caughtBy: 'dials-in-vain',
+    seed: 1,
+    patches: [{ file: 'node/scribe/driver.js', find: 'this.#dialledIn !== null &&', replace: 'false &&' }],
+  },
+  {
+    name: 'a scribe dials its predecessor at its own address',
+    scenario: 'reusedAddress',
+    caughtBy: 'dials-in-vain',
+    seed: 1,
+    patches: [{ file: 'core/quorum.js', find: 'address !== own?.address', replace: 'address !== null' }],
+  },
+];
