@@ -28,7 +28,7 @@ import {
 import { BLOCK_BYTES, contentSize, damaged, Envelope, HEAD_BYTES, storedSize } from './format/envelope.ts';
 import type { ArchiveKey } from './format/key.ts';
 import {
-  beforeSegmentsWith,
+  before,
   bundleKey,
   FOLDERS,
   markKey,
@@ -39,14 +39,16 @@ import {
   parseSegmentKey,
   parseSnapshotKey,
   partKey,
+  pointerKeys,
   type SegmentName,
   type SnapshotName,
   segmentKey,
   snapshotKey,
   uploadOf,
 } from './format/names.ts';
-import type { Listing } from './plan/spans.ts';
-import { type ByteRange, type Store, type StoredObject, UNFINISHED } from './store/store.ts';
+import { Lister } from './lister.ts';
+import type { Listing, Restorable } from './plan/spans.ts';
+import { type ByteRange, type List, type Store, type StoredObject, UNFINISHED } from './store/store.ts';
 
 /** Enough for the segment, the packs and the part of a snapshot that a busy leader puts at a time. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
@@ -80,18 +82,23 @@ export class Archive {
     return `${this.#store.url}/${this.clusterId}`;
   }
 
-  /** It takes a request for each thousand objects. See plan/ for what to make of the result. */
-  list(options: ListOptions = {}): Promise<Listing> {
+  /** Does no I/O. See plan/ for what to make of the names. */
+  lister(signal?: AbortSignal): Lister {
     const [store, prefix] = [this.#store, this.#path('')];
     async function* list(folder: string, startAfter?: string) {
-      for await (const object of store.list(prefix + folder, startAfter && prefix + startAfter, options.signal))
+      for await (const object of store.list(prefix + folder, startAfter && prefix + startAfter, signal))
         yield { ...object, key: object.key.slice(prefix.length) };
     }
-    return readListing(list, this.#key !== null, options);
+    return new Lister(list, this.#key !== null);
+  }
+
+  /** It costs the archive's age, in requests and in memory: use `lister`. */
+  list(options: ListOptions = {}): Promise<Listing> {
+    return readListing(this.lister(options.signal).objects, this.#key !== null, options);
   }
 
   /** Rejects with WRONG_KEY unless the newest segment, or else snapshot, of `listing` was written with this archive's key. */
-  async checkKey({ segments, snapshots }: Listing, signal?: AbortSignal): Promise<void> {
+  async checkKey({ segments, snapshots }: Restorable, signal?: AbortSignal): Promise<void> {
     const [key] = [...segments.slice(-1).map(segmentKey), ...snapshots.slice(-1).map(snapshotKey)];
     if (key === undefined) return;
     await this.#checkHead(key, signal).catch((error) => {
@@ -129,6 +136,7 @@ export class Archive {
       held = [];
     }
     if (held.length > 0) await putPart();
+    for (const key of pointerKeys(name)) await this.#put('pointer', key, [], signal);
     await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead(head), signal);
     return name;
   }
@@ -179,6 +187,12 @@ export class Archive {
       await this.#checkHead(key, signal); // only the head tells a wrong key from damage
       throw error;
     }
+  }
+
+  /** The size of its content; null if it is not there. One request, which is no listing. */
+  async packSize(id: number, signal?: AbortSignal): Promise<number | null> {
+    const bytes = await this.#store.size(this.#path(packKey(id)), signal);
+    return bytes === null ? null : contentSize(bytes, this.#key !== null);
   }
 
   /** One request. It reads nothing that would need a check. */
@@ -268,9 +282,6 @@ export interface ListOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Keys are relative to the cluster's folder. */
-type List = (folder: string, startAfter?: string) => AsyncIterable<StoredObject>;
-
 /**
  * Finds out what an archive has, from names and sizes alone; unknown names are left alone. Lists in the reverse of the order of
  * writing, so whatever a listed object needs is listed too, while a writer goes on.
@@ -306,7 +317,7 @@ async function readListing(list: List, isSealed: boolean, options: ListOptions):
   const { fromIndex = 0, untilIndex = Number.POSITIVE_INFINITY } = options;
   const from = fromIndex === 'newestSnapshot' ? (snapshots.at(-1)?.index ?? 0) + 1 : fromIndex;
   const segments: SegmentName[] = [];
-  for await (const { name } of parsed(FOLDERS.segments, parseSegmentKey, beforeSegmentsWith(from))) {
+  for await (const { name } of parsed(FOLDERS.segments, parseSegmentKey, before(FOLDERS.segments, from))) {
     segments.push(name);
     if (name.lastIndex > untilIndex) break;
   }

@@ -2,8 +2,7 @@
 import { isScriptoriumError } from '../../base/errors.ts';
 import type { Archive } from './archive.ts';
 import type { SnapshotName } from './format/names.ts';
-import { type Base, DAY_MILLIS, planRetention, possibleBases } from './plan/retention.ts';
-import type { Listing } from './plan/spans.ts';
+import { DAY_MILLIS, replacedBy } from './plan/retention.ts';
 
 export interface PruneOptions {
   /** Every time within so many days before `nowMillis` stays restorable. */
@@ -21,35 +20,32 @@ export interface Pruned {
 
 /** May run beside writers and another `prune`, and may be stopped at any time. Rejects like the methods of `Archive`. */
 export async function prune(archive: Archive, { days, nowMillis, signal }: PruneOptions): Promise<Pruned> {
-  const sinceMillis = nowMillis - days * DAY_MILLIS;
-  const { snapshots } = await archive.list({ untilIndex: 0, signal });
-  const candidates = possibleBases(snapshots, sinceMillis);
-  const listing = await archive.list({ untilIndex: candidates[0]?.index ?? 0, signal });
   const damage: string[] = [];
-  let steps = planRetention(listing, null, nowMillis);
-  for (const name of candidates) {
+  for await (const name of archive.lister(signal).snapshotsUntil({ millis: nowMillis - days * DAY_MILLIS })) {
     try {
-      const { base, check } = await openBase(archive, listing, name, signal);
-      const planned = planRetention(listing, base, nowMillis);
-      if (planned.flat().length > steps.flat().length) await check();
-      steps = planned;
-      break;
+      return { deletedObjects: await pruneBefore(archive, name, nowMillis, signal), damage };
     } catch (error) {
       if (!isScriptoriumError(error) || (error.code !== 'CORRUPT' && error.code !== 'RANGE_GONE')) throw error;
       damage.push(error.message);
     }
   }
-  for (const keys of steps) await archive.delete(keys, signal);
-  return { deletedObjects: steps.flat().length, damage };
+  return { deletedObjects: 0, damage };
 }
 
-async function openBase(archive: Archive, listing: Listing, name: SnapshotName, signal?: AbortSignal) {
+async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: number, signal?: AbortSignal) {
+  const lister = archive.lister(signal);
   const { packs, blocks } = await archive.getSnapshot(name, signal);
-  const base: Base = { name, packs };
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
+    const listed = await lister.packsAmong(packs.live);
     // Fetching a pack that is not listed rejects with the error that names it.
-    for (const id of packs.live) if (!listing.packs.has(id)) await archive.getPack(id, signal);
+    for (const id of packs.live) if (!listed.has(id)) await archive.getPack(id, signal);
   };
-  return { base, check };
+  let deleted = 0;
+  for await (const keys of replacedBy(lister.objects, { name, packs }, nowMillis)) {
+    if (deleted === 0) await check();
+    await archive.delete(keys, signal);
+    deleted += keys.length;
+  }
+  return deleted;
 }

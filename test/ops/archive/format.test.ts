@@ -191,7 +191,7 @@ test('a snapshot goes in parts, and is listed only while it has them all', async
   assert.deepEqual([name.parts, (await archive.list()).snapshots], [3, [name]]);
   const read = await archive.getSnapshot(name);
   assert.deepEqual(await allOf(read), Buffer.concat(blocks));
-  rmSync(made.pathOf(made.names()[1]!));
+  rmSync(made.pathOf(made.names().filter((key) => key.startsWith('parts/'))[1]!));
   const { snapshots, incompleteSnapshots } = await archive.list();
   assert.deepEqual([snapshots, incompleteSnapshots], [[], [name]]);
   await assert.rejects(allOf(read), { code: 'RANGE_GONE', message: /parts\/.*01 is missing/ });

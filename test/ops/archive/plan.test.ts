@@ -7,8 +7,8 @@ import fc from 'fast-check';
 import type { Archive } from '../../../src/ops/archive/archive.ts';
 import { packKey, partKey, segmentKey, snapshotKey, uploadOf } from '../../../src/ops/archive/format/names.ts';
 import { planRestore, type RestorePlan, type Until } from '../../../src/ops/archive/plan/restore.ts';
-import { DAY_MILLIS, planRetention, possibleBases } from '../../../src/ops/archive/plan/retention.ts';
-import { holesOf, type Listing, type Restorable, spansOf } from '../../../src/ops/archive/plan/spans.ts';
+import { DAY_MILLIS, replacedBy } from '../../../src/ops/archive/plan/retention.ts';
+import { holesOf, type Restorable, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { prune } from '../../../src/ops/archive/prune.ts';
 import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
@@ -103,42 +103,54 @@ test('a restore until a time has every entry of that time that the archive knows
   fc.assert(property, RUNS);
 });
 
-test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', () => {
+test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', async () => {
   // Pack n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
   const somePacks = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
   const someOrder = fc.array(fc.nat(), { minLength: 80, maxLength: 80 });
-  const property = fc.property(aListing, anIndex, somePacks, someOrder, (whole, sinceMillis, lengths, order) => {
-    const liveAt = (index: number): number[] => from(1, index).filter((id) => index < id + lengths[id - 1]!);
-    const partOf = (name: (typeof whole.snapshots)[number]): string => partKey(uploadOf(name), 0);
-    const listing: Listing = {
-      ...whole,
-      ...{ incompleteSnapshots: [], bundles: new Set(), unfinished: [] },
-      uploads: new Map(whole.snapshots.map((name) => [uploadOf(name), { keys: [partOf(name)], writtenMillis: 0 }])),
-      packs: new Map(from(1, END).map((id) => [id, 1])),
-    };
-    const [name] = possibleBases(whole.snapshots, sinceMillis);
-    const base = name === undefined ? null : { name, packs: { through: name.index, live: liveAt(name.index) } };
-    const gone = new Set<string>();
-    const left = (): Restorable => ({
-      segments: whole.segments.filter((one) => !gone.has(segmentKey(one))),
-      snapshots: whole.snapshots.filter((one) => !gone.has(snapshotKey(one))),
-    });
-    for (const step of planRetention(listing, base, 2 ** 40))
-      for (const key of step.toSorted((one, other) => order[step.indexOf(one)]! - order[step.indexOf(other)]!)) {
-        gone.add(key);
-        const needed = [...left().snapshots.map(partOf), ...restorable(left()).flatMap(liveAt).map(packKey)];
-        assert.deepEqual(
-          needed.filter((one) => gone.has(one)),
-          [],
-        );
+  const property = fc.asyncProperty(
+    aListing,
+    anIndex,
+    somePacks,
+    someOrder,
+    async (whole, sinceMillis, lengths, order) => {
+      const liveAt = (index: number): number[] => from(1, index).filter((id) => index < id + lengths[id - 1]!);
+      const partOf = (name: (typeof whole.snapshots)[number]): string => partKey(uploadOf(name), 0);
+      const keys = [
+        ...whole.segments.map(segmentKey),
+        ...whole.snapshots.map(snapshotKey),
+        ...whole.snapshots.map(partOf),
+        ...from(1, END).map(packKey),
+      ].sort();
+      async function* list(folder: string) {
+        for (const key of keys) if (key.startsWith(folder)) yield { key, bytes: 1, writtenMillis: 0 };
       }
-    for (const millis of from(sinceMillis, END))
-      if (planRestore(whole, { millis }).kind === 'plan')
-        assert.deepEqual(planRestore(left(), { millis }), planRestore(whole, { millis }));
-    assert.ok(left().snapshots.every(({ index }) => index >= (name?.index ?? 0)));
-    assert.ok(left().segments.every(({ lastIndex }) => lastIndex > (name?.index ?? 0)));
-  });
-  fc.assert(property, RUNS);
+      const [name] = whole.snapshots
+        .filter(({ millis }) => millis <= sinceMillis)
+        .sort((one, other) => other.index - one.index);
+      if (name === undefined) return;
+      const base = { name, packs: { through: name.index, live: liveAt(name.index) } };
+      const gone = new Set<string>();
+      const left = (): Restorable => ({
+        segments: whole.segments.filter((one) => !gone.has(segmentKey(one))),
+        snapshots: whole.snapshots.filter((one) => !gone.has(snapshotKey(one))),
+      });
+      for await (const step of replacedBy(list, base, 2 ** 40))
+        for (const key of step.toSorted((one, other) => order[step.indexOf(one)]! - order[step.indexOf(other)]!)) {
+          gone.add(key);
+          const needed = [...left().snapshots.map(partOf), ...restorable(left()).flatMap(liveAt).map(packKey)];
+          assert.deepEqual(
+            needed.filter((one) => gone.has(one)),
+            [],
+          );
+        }
+      for (const millis of from(sinceMillis, END))
+        if (planRestore(whole, { millis }).kind === 'plan')
+          assert.deepEqual(planRestore(left(), { millis }), planRestore(whole, { millis }));
+      assert.ok(left().snapshots.every(({ index }) => index >= name.index));
+      assert.ok(left().segments.every(({ lastIndex }) => lastIndex > name.index));
+    },
+  );
+  await fc.assert(property, RUNS);
 });
 
 // Retention on a real folder, in which entry n was written on day n.
@@ -175,15 +187,10 @@ test('only what the newest snapshot before the time replaces is deleted', async 
   const { archive } = made;
   await fill(archive);
   assert.deepEqual(await prune(archive, { days: 31, nowMillis }), { deletedObjects: 0, damage: [] });
-  assert.deepEqual(await prune(archive, { days: 11, nowMillis }), { deletedObjects: 7, damage: [] });
+  assert.deepEqual(await prune(archive, { days: 11, nowMillis }), { deletedObjects: 9, damage: [] });
   assert.deepEqual(await summaryOf(archive), { spans: [[20, 40]], packs: [1, 3, 4], uploads: 2 });
   await prune(archive, { days: 1, nowMillis: nowMillis + 1000 * DAY_MILLIS });
   assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], packs: [1, 4], uploads: 1 });
-  const { segments } = await archive.list({ fromIndex: 35, untilIndex: 34 });
-  assert.deepEqual(
-    segments.map(({ firstIndex }) => firstIndex),
-    [31],
-  );
 });
 
 test('a snapshot that is damaged, or has lost a pack, replaces nothing', async () => {
@@ -197,12 +204,12 @@ test('a snapshot that is damaged, or has lost a pack, replaces nothing', async (
   assert.deepEqual(await summaryOf(archive), { spans: [[10, 40]], packs: [1, 2, 3], uploads: 3 });
 });
 
-test('what an upload has left goes a day after its last write, and what is not ours stays', async () => {
+test('what an upload has left goes with the history around it, and what is not ours stays', async () => {
   const made = temporaryArchive();
   await fill(made.archive);
-  const [slow, dead] = [5, 6].map((index) => uploadOf({ index, tag: 'a'.repeat(16) })) as [string, string];
-  const old = [partKey(slow, 0), partKey(dead, 0), `${packKey(8)}.00.unfinished`, 'packs/notes.txt'];
-  const recent = [partKey(slow, 1), `${packKey(9)}.00.unfinished`];
+  const [slow, dead] = [25, 6].map((index) => uploadOf({ index, tag: 'a'.repeat(16) })) as [string, string];
+  const old = [partKey(slow, 0), partKey(dead, 0), `${packKey(1)}.00.unfinished`, 'packs/notes.txt'];
+  const recent = [partKey(slow, 1), `${packKey(2)}.00.unfinished`];
   for (const name of [...old, ...recent]) writeFileSync(made.pathOf(name), 'bytes');
   for (const name of old) utimesSync(made.pathOf(name), new Date(millisOfDay(38)), new Date(millisOfDay(38)));
   await prune(made.archive, { days: 11, nowMillis });

@@ -37,7 +37,7 @@ export async function checkContract(context: TestContext, url: string, listedKey
     ];
     assert.deepEqual(await Promise.all(ranges.map((range) => text('a/b', range))), ['0123456789', '234', '89', '', '']);
     await store.put('a/b', [Buffer.from('new')]);
-    assert.equal(await text('a/b'), 'new');
+    assert.deepEqual([await text('a/b'), await store.size('a/b'), await store.size('a/none')], ['new', 3, null]);
     for await (const { key, bytes, writtenMillis } of store.list('a/'))
       assert.deepEqual([key, bytes, Math.abs(writtenMillis - Date.now()) < 3_600_000], ['a/b', 3, true]);
   });

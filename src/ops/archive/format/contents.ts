@@ -23,6 +23,7 @@ export const MAX_CONTENT_BYTES = {
   part: PART_BLOCKS * (4 + SNAPSHOT_BLOCK_BYTES),
   bundle: 4 + MAX_META_BYTES + MAX_BUNDLE_BYTES,
   pack: MAX_PACK_BYTES,
+  pointer: 0,
 } as const;
 
 export interface Segment {

@@ -9,6 +9,8 @@ export const FOLDERS = {
   parts: 'parts/',
   bundles: 'bundles/',
   packs: 'packs/',
+  byIndex: 'by-index/',
+  byTime: 'by-time/',
 } as const;
 
 /** Consecutive committed batches. */
@@ -35,14 +37,33 @@ const digits = (number: number): string => String(number).padStart(16, '0');
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
 
-/** Sorts after the segments that end before `index`, and before all others. */
-export const beforeSegmentsWith = (index: number): string => FOLDERS.segments + digits(index);
+/** Sorts after the keys in this folder that begin with a lower number, and before all others. */
+export const before = (folder: string, number: number): string => (number > 0 ? `${folder}${digits(number - 1)}z` : '');
 
 /** What a snapshot and its parts have in common. */
 export const uploadOf = ({ index, tag }: Pick<SnapshotName, 'index' | 'tag'>): string => `${digits(index)}-${tag}`;
 
 export const snapshotKey = (name: SnapshotName): string =>
   `${FOLDERS.snapshots}${uploadOf(name)}-${digits(name.millis)}-${digits(name.parts)}`;
+
+export const keyOf = (name: SegmentName | SnapshotName): string =>
+  'index' in name ? snapshotKey(name) : segmentKey(name);
+
+const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
+
+/** A store lists only forwards. Pointers sort newest first, so that one request finds the last snapshot before a moment. */
+export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'millis'>): string[] => [
+  FOLDERS.byIndex + digits(reversed(index)),
+  `${FOLDERS.byTime}${digits(reversed(millis))}-${digits(reversed(index))}`,
+];
+
+/** Where to list the pointers to the snapshots up to a moment, or to all. */
+export const beforePointersUntil = (
+  until: { readonly index: number } | { readonly millis: number } = { index: Number.MAX_SAFE_INTEGER },
+): [folder: string, startAfter: string] =>
+  'index' in until
+    ? [FOLDERS.byIndex, before(FOLDERS.byIndex, reversed(until.index))]
+    : [FOLDERS.byTime, before(FOLDERS.byTime, reversed(until.millis))];
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
@@ -68,9 +89,15 @@ export function parseSnapshotKey(key: string): SnapshotName | null {
     : null;
 }
 
-export function parsePartKey(key: string): { upload: string; part: number } | null {
+/** The index of the snapshot. */
+export function parsePointerKey(key: string): number | null {
+  const number = Number(/^by-(?:index\/|time\/\d{16}-)(\d{16})$/.exec(key)?.[1]);
+  return Number.isSafeInteger(number) ? reversed(number) : null;
+}
+
+export function parsePartKey(key: string): { upload: string; index: number; part: number } | null {
   const found = /^parts\/(\d{16}-[0-9a-f]{16})-(\d{16})$/.exec(key);
-  return found && { upload: found[1]!, part: Number(found[2]) };
+  return found && { upload: found[1]!, index: Number.parseInt(found[1]!, 10), part: Number(found[2]) };
 }
 
 export const parseBundleKey = (key: string): string | null => /^bundles\/([0-9a-f]{32})$/.exec(key)?.[1] ?? null;

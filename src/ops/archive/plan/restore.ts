@@ -5,6 +5,9 @@ import { coverAfter, endOf, type Hole, holesOf, type Point, type Restorable, spa
 /** Up to and including the entry `index`, or every entry whose time is at most `millis`. */
 export type Until = { readonly index: number } | { readonly millis: number };
 
+export const isUntil = ({ index, millis }: Point, until: Until | undefined): boolean =>
+  until === undefined || ('index' in until ? index <= until.index : millis <= until.millis);
+
 export interface RestorePlan {
   readonly kind: 'plan';
   /** Null: the log is read from entry 1. */
@@ -24,8 +27,7 @@ export type NoPlan =
 
 /** Without `until`, everything that the archive has. To avoid a damaged object, plan again with a listing without it. */
 export function planRestore(listing: Restorable, until?: Until): RestorePlan | NoPlan {
-  const isWanted = ({ index, millis }: Point): boolean =>
-    until === undefined || ('index' in until ? index <= until.index : millis <= until.millis);
+  const isWanted = (point: Point): boolean => isUntil(point, until);
   const [span] = spansOf(listing);
   if (span === undefined) {
     const [hole] = holesOf(listing);

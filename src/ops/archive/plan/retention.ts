@@ -1,15 +1,24 @@
 /**
- * What retention deletes. Pure. Everything hangs on one snapshot, the base: the newest that is at least as old as the time that
+ * What retention deletes. Everything hangs on one snapshot, the base: the newest that is at least as old as the time that
  * must stay restorable. Only what the base replaces goes. Bundles never go, since a later deploy may return to any of them.
  */
 import { deadBy } from '../../../wire/pack.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
-import { packKey, type SnapshotName, segmentKey, snapshotKey, uploadOf } from '../format/names.ts';
-import type { Listing } from './spans.ts';
+import {
+  beforePointersUntil,
+  FOLDERS,
+  parsePackKey,
+  parsePartKey,
+  parsePointerKey,
+  parseSegmentKey,
+  parseSnapshotKey,
+  type SnapshotName,
+} from '../format/names.ts';
+import { type List, type StoredObject, UNFINISHED } from '../store/store.ts';
 
 export const DAY_MILLIS = 24 * 60 * 60 * 1000;
 
-/** An upload that has added nothing for so long was given up. Far more than clocks differ, or a request may take. */
+/** A file that is unfinished for so long was given up. Far more than clocks differ, or a request may take. */
 const ABANDONED_MILLIS = DAY_MILLIS;
 
 export interface Base {
@@ -17,34 +26,55 @@ export interface Base {
   readonly packs: SnapshotPacks;
 }
 
-/** The snapshots that may be the base if every time from `sinceMillis` on must stay restorable, best first. */
-export const possibleBases = (snapshots: readonly SnapshotName[], sinceMillis: number): SnapshotName[] =>
-  snapshots.filter(({ millis }) => millis <= sinceMillis).sort((one, other) => other.index - one.index);
+/** So many keys are held in memory, and deleted together. */
+const STEP_KEYS = 1000;
 
 /**
- * The keys to delete, in two steps. The first has what a restore can begin with, the second what only those need. So whenever
- * the deleting stops, all that the listing promises can still be restored.
+ * The keys to delete, in steps. What a restore can begin with comes before what only that needs. So whenever the deleting stops,
+ * all that names promise can still be restored. Each folder is listed only as far as the base.
  */
-export function planRetention(listing: Listing, base: Base | null, nowMillis: number): [string[], string[]] {
-  const baseIndex = base?.name.index ?? 0;
-  const isDead = base === null ? () => false : deadBy({ ...base.packs, index: baseIndex });
-  const isAbandoned = (writtenMillis: number): boolean => nowMillis - writtenMillis > ABANDONED_MILLIS;
-  const snapshots = [...listing.snapshots, ...listing.incompleteSnapshots];
-  const replaced = snapshots.filter(({ index }) => index < baseIndex);
-  const [named, dropped] = [new Set(snapshots.map(uploadOf)), new Set(replaced.map(uploadOf))];
-  const segments = listing.segments.filter(({ lastIndex }) => lastIndex <= baseIndex);
-  const uploads = [...listing.uploads].filter(
-    ([upload, { writtenMillis }]) => dropped.has(upload) || (!named.has(upload) && isAbandoned(writtenMillis)),
-  );
+export async function* replacedBy(
+  list: List,
+  { name, packs }: Base,
+  nowMillis: number,
+): AsyncGenerator<string[], void> {
+  const { index, millis } = name;
+  /** `judge` returns null for a key that it does not know. */
+  async function* steps(objects: AsyncIterable<StoredObject>, judge: (key: string) => Verdict | null) {
+    const keys: string[] = [];
+    for await (const { key, writtenMillis } of objects) {
+      const verdict = judge(key);
+      if (verdict === 'end') break;
+      const isAbandoned = key.endsWith(UNFINISHED) && nowMillis - writtenMillis > ABANDONED_MILLIS;
+      if (verdict === 'delete' || verdict === 'first' || isAbandoned) keys.push(key);
+      if (verdict === 'first' || keys.length === STEP_KEYS) yield keys.splice(0);
+    }
+    if (keys.length > 0) yield keys;
+  }
+  const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
+    found == null ? null : found < index ? 'delete' : otherwise;
+
+  yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
+  for (const until of [{ index }, { millis }])
+    yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
+  let [beyond, keepsOpening] = [0, false];
+  yield* steps(list(FOLDERS.segments), (key) => {
+    const segment = parseSegmentKey(key);
+    if (segment === null) return null;
+    if (segment.lastIndex <= index) return segment.firstIndex === 1 ? 'first' : 'delete';
+    keepsOpening ||= segment.firstIndex === 1;
+    return ++beyond < STEP_KEYS ? 'keep' : 'end';
+  });
+  yield* steps(list(FOLDERS.parts), (key) => byIndex(parsePartKey(key)?.index, 'end'));
   // A segment from entry 1 that reaches beyond the base stays, so a restore may begin with it and need any pack.
-  const keepsOpening = listing.segments.some(({ firstIndex, lastIndex }) => firstIndex === 1 && lastIndex > baseIndex);
-  return [
-    [...replaced.map(snapshotKey), ...segments.filter(({ firstIndex }) => firstIndex === 1).map(segmentKey)],
-    [
-      ...segments.filter(({ firstIndex }) => firstIndex > 1).map(segmentKey),
-      ...uploads.flatMap(([, { keys }]) => keys),
-      ...(keepsOpening ? [] : [...listing.packs.keys()].filter(isDead).map(packKey)),
-      ...listing.unfinished.filter(({ writtenMillis }) => isAbandoned(writtenMillis)).map(({ key }) => key),
-    ],
-  ];
+  if (keepsOpening) return;
+  const isDead = deadBy(packs);
+  yield* steps(list(FOLDERS.packs), (key) => {
+    const id = parsePackKey(key);
+    if (id === null) return null;
+    return id > packs.through ? 'end' : isDead(id) ? 'delete' : 'keep';
+  });
 }
+
+/** `first`: it is deleted before any later key. `end`: it stays, and so do all later keys. */
+type Verdict = 'first' | 'delete' | 'keep' | 'end';

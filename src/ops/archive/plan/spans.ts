@@ -8,6 +8,16 @@ export interface Restorable {
   readonly snapshots: readonly SnapshotName[];
 }
 
+/** The names from one snapshot to the next, oldest first: both of them, and the segments that touch the entries in between. */
+export interface Stretch extends Restorable {
+  /** Null at the beginning of the archive. */
+  readonly start: SnapshotName | null;
+  /** Null at the end of the archive. */
+  readonly next: SnapshotName | null;
+  /** Snapshots of which a part is gone. They end no stretch. */
+  readonly incompleteSnapshots: readonly SnapshotName[];
+}
+
 export interface Listing extends Restorable {
   /** Snapshots of which a part is gone. */
   readonly incompleteSnapshots: readonly SnapshotName[];

@@ -1,6 +1,6 @@
 /** A folder as a store. An object gets its name only when it is whole and fsynced. */
 
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
@@ -10,6 +10,8 @@ import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
 const PAGE_KEYS = 256;
+/** A directory has no order, so all its names pass by for each so many that are kept in memory. */
+const PASS_KEYS = 500_000;
 
 export class FolderStore implements Store {
   readonly url: string;
@@ -57,10 +59,32 @@ export class FolderStore implements Store {
     });
   }
 
+  size(key: string, signal?: AbortSignal): Promise<number | null> {
+    return this.#run('read', key, signal, () => stat(join(this.url, key)).then(({ size }) => size, nullIfMissing));
+  }
+
   async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
-    const names = await this.#run('list', folder, signal, () => readdir(join(this.url, folder)).catch(nullIfMissing));
-    const keys = (names ?? []).map((name) => folder + name).filter((key) => key > startAfter);
-    keys.sort();
+    for (let after: string | undefined = startAfter; after !== undefined; ) {
+      const keys = await this.#lowestKeys(folder, after, signal);
+      yield* this.#described(folder, keys, signal);
+      after = keys[PASS_KEYS - 1];
+    }
+  }
+
+  #lowestKeys(folder: string, after: string, signal?: AbortSignal): Promise<string[]> {
+    return this.#run('list', folder, signal, async (deadline) => {
+      const directory = await opendir(join(this.url, folder), { bufferSize: PAGE_KEYS }).catch(nullIfMissing);
+      let keys: string[] = [];
+      for await (const { name } of directory ?? []) {
+        deadline.signal.throwIfAborted();
+        deadline.allow(name.length);
+        if (folder + name > after && keys.push(folder + name) === 2 * PASS_KEYS) keys = keys.sort().slice(0, PASS_KEYS);
+      }
+      return keys.sort().slice(0, PASS_KEYS);
+    });
+  }
+
+  async *#described(folder: string, keys: readonly string[], signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
     for (let start = 0; start < keys.length; start += PAGE_KEYS) {
       yield* await this.#run('list', folder, signal, async () => {
         const page: StoredObject[] = [];

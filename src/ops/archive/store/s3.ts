@@ -50,19 +50,13 @@ export class S3Store implements Store {
     });
   }
 
-  get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
-    return this.#ask('read', key, signal, async ({ sdk, client }, deadline) => {
-      const Range = `bytes=${range.offset}-${range.offset + range.length - 1}`;
-      try {
-        const command = new sdk.GetObjectCommand({ ...this.#address(key), Range });
-        return await readBody(await client.send(command, { abortSignal: deadline.signal }), range, deadline);
-      } catch (error) {
-        // Not every 404: that of a missing bucket, or of a proxy, says nothing about the object.
-        if (error instanceof sdk.NoSuchKey) return null;
-        if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0);
-        throw error;
-      }
-    });
+  async get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
+    return (await this.#get(key, range, signal))?.bytes ?? null;
+  }
+
+  /** The answer to a HEAD has no body, which alone tells a missing object from a missing bucket. */
+  async size(key: string, signal?: AbortSignal): Promise<number | null> {
+    return (await this.#get(key, { offset: 0, length: 1 }, signal))?.size ?? null;
   }
 
   async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
@@ -96,6 +90,23 @@ export class S3Store implements Store {
       ({ client }) => client.destroy(),
       () => {},
     );
+  }
+
+  #get(key: string, range: ByteRange, signal?: AbortSignal): Promise<{ bytes: Uint8Array; size: number } | null> {
+    return this.#ask('read', key, signal, async ({ sdk, client }, deadline) => {
+      const Range = `bytes=${range.offset}-${range.offset + range.length - 1}`;
+      try {
+        const command = new sdk.GetObjectCommand({ ...this.#address(key), Range });
+        const answer = await client.send(command, { abortSignal: deadline.signal });
+        const size = Number(/\/(\d+)$/.exec(answer.ContentRange ?? '')?.[1] ?? 0);
+        return { bytes: await readBody(answer, range, deadline), size };
+      } catch (error) {
+        // Not every 404: that of a missing bucket, or of a proxy, says nothing about the object.
+        if (error instanceof sdk.NoSuchKey) return null;
+        if (statusOf(error) === RANGE_NOT_SATISFIABLE) return { bytes: new Uint8Array(0), size: 0 };
+        throw error;
+      }
+    });
   }
 
   async *#pages(folder: string, startAfter: string, signal?: AbortSignal) {

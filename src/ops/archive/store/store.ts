@@ -24,6 +24,8 @@ export interface Store {
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void>;
   /** Fewer bytes than asked for, or none, if the object ends before. Null if there is no such object. */
   get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null>;
+  /** In bytes. Null if there is no such object. */
+  size(key: string, signal?: AbortSignal): Promise<number | null>;
   /** The objects directly in `folder`, which ends with a slash, in the order of their keys; only keys above `startAfter`. */
   list(folder: string, startAfter?: string, signal?: AbortSignal): AsyncIterable<StoredObject>;
   /** The names of the folders at the top. */
@@ -33,6 +35,9 @@ export interface Store {
   /** Calls under way reject with CLOSED. */
   close(): void;
 }
+
+/** `Store.list`, with keys that are relative to one cluster's folder. */
+export type List = (folder: string, startAfter?: string) => AsyncIterable<StoredObject>;
 
 export interface StoreOptions {
   /** How long one request may take, plus a second for each 256 KiB that it moves. Default 10,000. */

@@ -88,7 +88,7 @@ async function assertUnused(url: string, target: Archive, setting: ArchiveSettin
   const isUsed =
     url === setting?.url ||
     (await clustersAt(url)).some((clusterId) => clusterId !== target.clusterId) ||
-    lastListed(await target.list()) > 0;
+    lastListed(await target.lister().stretchAt()) > 0;
   if (isUsed)
     throw new ScriptoriumError('NOT_EMPTY', `${url} has an archive already; give each export a place of its own`);
 }

@@ -5,10 +5,10 @@ import { type Batch, isNamingCommand, lastIndex, ORIGIN } from '../../../core/ty
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { type Listing, type Point, type Span, spansOf } from '../../archive/plan/spans.ts';
+import { coverAfter, type Stretch, spansOf } from '../../archive/plan/spans.ts';
 import type { History } from '../control/history.ts';
 import { Route } from './route.ts';
-import { describeSpan } from './wording.ts';
+import { describePoint } from './wording.ts';
 
 export interface ArchivedHistory extends History {
   /** The last entry that `batches` yields, or that `start` stands for. */
@@ -16,71 +16,91 @@ export interface ArchivedHistory extends History {
 }
 
 /**
- * From the newest start that `isBefore` accepts, for as long as there is no hole. Entry 1 is a start too. Rejects with RANGE_GONE
- * if there is none, and with STORE_FAILED, CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
+ * The history with the entries from `index` on that are not older than `millis`, for as long as there is no hole. It begins at
+ * the newest snapshot before them, or with entry 1. Rejects with RANGE_GONE if the archive lacks their beginning, and with
+ * STORE_FAILED, CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
  */
 export async function historyFrom(
   archive: Archive,
-  isBefore: (start: Point) => boolean,
+  index: number,
+  millis: number,
   signal?: AbortSignal,
-): Promise<ArchivedHistory> {
-  const listing = await archive.list({ signal });
-  const spans = spansOf(listing);
-  const start = listing.snapshots.findLast(isBefore) ?? null;
-  const index = start?.index ?? 1;
-  const span = spans.find(({ first, last }) => first.index <= index && index <= last.index);
-  if (span === undefined)
-    throw new ScriptoriumError('RANGE_GONE', `it has ${spans.map(describeSpan).join(' and ') || 'nothing'}`);
-  const route = new Route(archive, listing, { index: span.last.index }, signal);
-  return { ...(await along(archive, route, start, signal)), lastIndex: span.last.index };
+): Promise<History> {
+  const lister = archive.lister(signal);
+  const byTime = millis > 0 ? await lister.startFor({ millis: millis - 1 }) : null;
+  const stretch = await lister.stretchAt({ index: Math.max(index - 1, byTime?.index ?? 0) });
+  const reach = reachOf(stretch);
+  if (reach >= Math.max(1, index)) return await along(archive, stretch.start, Number.POSITIVE_INFINITY, signal);
+  const [span] = spansOf(stretch);
+  const why = reach === 0 && span ? `it begins at ${describePoint(span.first)}` : `it lacks entry ${reach + 1}`;
+  throw new ScriptoriumError('RANGE_GONE', why);
 }
 
 /**
- * The longest history before `until` that one version of the state machine has written. It reads the log once to find
- * that. Rejects with BAD_OPTION, RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive does not yield it, and with
- * SNAPSHOT_REFUSED if no snapshot follows the last change of code.
+ * The longest history before `until` that one version of the state machine has written. It reads the log backwards, from
+ * snapshot to snapshot, to find that. Rejects with BAD_OPTION, RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive
+ * does not yield it, and with SNAPSHOT_REFUSED if no snapshot follows the last change of code.
  */
 export async function historyOfOneCode(
   archive: Archive,
   until: Until | undefined,
   progress?: (step: string, share: number) => void,
 ): Promise<ArchivedHistory> {
-  const listing = await archive.list();
-  const route = new Route(archive, listing, until);
-  const { snapshot, segments } = route.plan();
-  const newest = snapshot?.index ?? 1;
-  const span = spansOf(listing).findLast(({ first }) => first.index <= newest)!;
-  const starts = startsOf(listing, span).filter((name) => (name?.index ?? 0) <= newest);
-  const end = segments.at(-1)?.lastIndex ?? newest;
-  const all = await along(archive, route, starts[0]!);
-  let [last, changedAt] = [all.start?.snapshot.id.index ?? 0, 0];
-  const first = last;
-  for await (const batch of all.batches()) {
-    if (batch.swap !== undefined && !isNamingCommand(batch.swap)) changedAt = batch.firstIndex;
-    last = lastIndex(batch);
-    progress?.('reading the archive', (last - first) / (end - first));
+  const route = await Route.to(archive, until);
+  let start = route.plan().snapshot;
+  const read = (along: Route, from: SnapshotName | null) => findChange(archive, along, from, progress);
+  const { last, changedAt } = await read(route, start);
+  if (changedAt !== null) {
+    const why = `entry ${changedAt} replaced the state machine, and the archive has no snapshot between it and entry ${last}`;
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
   }
-  const start = starts.find((name) => (name?.index ?? 0) >= changedAt);
-  if (start !== undefined) return { ...(await along(archive, route, start)), lastIndex: last };
-  const why = `entry ${changedAt} replaced the state machine, and the archive has no snapshot between it and entry ${last}`;
-  throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
+  while (start !== null) {
+    const { index } = start;
+    const earlier = await archive.lister().stretchAt({ index: index - 1 });
+    if (reachOf(earlier) < index) break;
+    if ((await read(new Route(archive, earlier, { index }), earlier.start)).changedAt !== null) break;
+    start = earlier.start;
+  }
+  return { ...(await along(archive, start, last)), lastIndex: last };
 }
 
-/** Oldest first. Null stands for entry 1. */
-function startsOf({ segments, snapshots }: Listing, { first }: Span): (SnapshotName | null)[] {
-  const hasFirstEntry = first.index === 1 && segments.some(({ firstIndex }) => firstIndex === 1);
-  return [...(hasFirstEntry ? [null] : []), ...snapshots.filter(({ index }) => index >= first.index)];
-}
-
-async function along(
+/** The last entry on a route, and the last that has replaced the state machine. */
+async function findChange(
   archive: Archive,
   route: Route,
-  name: SnapshotName | null,
-  signal?: AbortSignal,
-): Promise<History> {
+  start: SnapshotName | null,
+  progress?: (step: string, share: number) => void,
+): Promise<{ last: number; changedAt: number | null }> {
+  const after = start === null ? ORIGIN : (await archive.getSnapshot(start)).snapshot.id;
+  const { length } = route.plan(start === null ? [] : [start]).segments;
+  let [last, changedAt, done] = [after.index, null as number | null, 0];
+  for await (const batches of route.log(start, after)) {
+    for (const { swap, firstIndex } of batches)
+      if (swap !== undefined && !isNamingCommand(swap)) changedAt = firstIndex;
+    last = lastIndex(batches.at(-1)!);
+    progress?.(`reading the archive from entry ${after.index + 1}`, Math.min(1, ++done / length));
+  }
+  return { last, changedAt };
+}
+
+/** The last entry that follows the start of a stretch without a hole. */
+const reachOf = ({ start, segments }: Stretch): number =>
+  coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
+
+/** Through the entry `end`, or to the first hole if that is infinite. It holds the names of one stretch at a time. */
+async function along(archive: Archive, name: SnapshotName | null, end: number, signal?: AbortSignal): Promise<History> {
   const start = name && (await archive.getSnapshot(name, signal));
   async function* batches(): AsyncGenerator<Batch, void> {
-    for await (const some of route.log(name, start?.snapshot.id ?? ORIGIN)) yield* some;
+    let last = start?.snapshot.id ?? ORIGIN;
+    for await (const stretch of archive.lister(signal).stretches(name)) {
+      const next = stretch.next?.index ?? Number.POSITIVE_INFINITY;
+      const index = Math.min(next, Number.isFinite(end) ? end : reachOf(stretch));
+      for await (const some of new Route(archive, stretch, { index }, signal).log(stretch.start, last)) {
+        yield* some;
+        last = { index: lastIndex(some.at(-1)!), term: some.at(-1)!.term };
+      }
+      if (index < next || index === end) return;
+    }
   }
   return { start, batches };
 }

@@ -8,7 +8,7 @@ import { readKeyFile } from '../../archive/key-file.ts';
 import { spansOf } from '../../archive/plan/spans.ts';
 import { checkStoreUrl, openStore } from '../../archive/store/open.ts';
 import type { Store } from '../../archive/store/store.ts';
-import { describeSpan } from './wording.ts';
+import { describePoint } from './wording.ts';
 
 /** The pauses before a failed request is sent again: hours of reading must not end at one bad answer. */
 const RETRY_MILLIS = [50, 100, 200, 400, 800, 1600, 3200];
@@ -66,8 +66,8 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
   const choices: string[] = [];
   for (const clusterId of found) {
     const archive = new Archive(store, clusterId);
-    const spans = spansOf(await archive.list());
-    choices.push(`${archive.url} (${spans.map(describeSpan).join(' and ') || 'nothing to restore'})`);
+    const end = spansOf(await archive.lister().stretchAt()).at(-1)?.last;
+    choices.push(`${archive.url} (${end === undefined ? 'nothing to restore' : `up to ${describePoint(end)}`})`);
   }
   const several = `${store.url} has the archives of ${found.length} clusters`;
   throw new ScriptoriumError('BAD_OPTION', `${several}; give one of these in its place: ${choices.join('; ')}`);
@@ -82,6 +82,7 @@ function withRetries(store: Store): Store {
     folders: (...given) => store.folders(...given),
     close: () => store.close(),
     get: (...given) => retried(() => store.get(...given)),
+    size: (...given) => retried(() => store.size(...given)),
     async *list(folder, startAfter, signal) {
       for (let attempt = 0, last = startAfter; ; attempt++) {
         try {

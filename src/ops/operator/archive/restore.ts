@@ -21,9 +21,11 @@ import { encodeConfigurationBatch, encodeSkipBatch, STUB_BYTES } from '../../../
 import { piecesOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
+import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
+import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { coverAfter, endOf, type Listing, type Point } from '../../archive/plan/spans.ts';
+import { coverAfter, endOf, type Point, type Stretch } from '../../archive/plan/spans.ts';
 import {
   type ClusterFile,
   type FormatOptions,
@@ -31,7 +33,7 @@ import {
   firstMembers,
   type RestoredFrom,
 } from '../files/cluster-file.ts';
-import { indexLeap, leapBatches } from '../offline/index-leap.ts';
+import { indexLeap, leapBatches, MIN_LEAP } from '../offline/index-leap.ts';
 import { type Home, NewScribes } from '../offline/new-scribes.ts';
 import { checkedBundle, hasBundle, isFault, orFault, readAhead } from './reading.ts';
 import { Route } from './route.ts';
@@ -78,15 +80,14 @@ export async function restoreFromArchive(
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const { format = {}, signal } = options;
-  const listing = await archive.list({ signal });
-  const route = new Route(archive, listing, cluster.restored?.id ?? options.until, signal);
+  const route = await Route.to(archive, cluster.restored?.id ?? options.until, signal);
   for (;;) {
     const { snapshot } = route.plan();
     const outcome = await NewScribes.make(cluster, homes, format, (scribes) =>
-      new Copy({ archive, listing, route, cluster, homes, scribes, options }).run(snapshot),
+      new Copy({ archive, route, cluster, homes, scribes, options }).run(snapshot),
     ).catch((error: unknown) => (error instanceof BadStart ? error : Promise.reject(error)));
     if (!(outcome instanceof BadStart)) return outcome;
-    route.avoid(snapshot!, outcome.fault);
+    await route.avoidStart(snapshot!, outcome.fault);
   }
 }
 
@@ -102,7 +103,6 @@ class BadStart extends Error {
 
 interface Parts {
   readonly archive: Archive;
-  readonly listing: Listing;
   readonly route: Route;
   readonly cluster: ClusterFile;
   readonly homes: readonly Home[];
@@ -118,7 +118,7 @@ interface Parts {
  */
 async function lateSkips(
   archive: Archive,
-  { segments, snapshots }: Listing,
+  { segments, snapshots }: Stretch,
   index: Index,
   progress: (share: number) => void,
   signal?: AbortSignal,
@@ -135,6 +135,32 @@ async function lateSkips(
       if (batch.skipped !== undefined && batch.skipped <= index && batch.firstIndex > index) skipped.add(batch.skipped);
   }
   return [...skipped];
+}
+
+/** Points by which a leap clears the end of the archive. Of the last stretch, only what follows a leap needs to be listed. */
+async function endsOf(
+  archive: Archive,
+  { segments, snapshots, next }: Stretch,
+  signal?: AbortSignal,
+): Promise<Point[]> {
+  if (next === null) return [...segments.slice(-1).map(endOf), ...snapshots.slice(-1)];
+  const lister = archive.lister(signal);
+  const newest = (await firstOf(lister.snapshotsUntil())) ?? next;
+  let last: Point = newest;
+  for await (const name of lister.segments(newest.index + MIN_LEAP)) last = endOf(name);
+  return [newest, last];
+}
+
+/** The bytes of a snapshot's packs, and of the later ones up to the id `end`. Years of dead ones may lie between the former. */
+async function packBytes(archive: Archive, { live, through }: SnapshotPacks, end: Index, signal?: AbortSignal) {
+  let sum = 0;
+  const early = live.filter((id) => id <= through);
+  for await (const [, bytes] of readAhead(early, (id) => archive.packSize(id, signal))) sum += bytes ?? 0;
+  for await (const { id, bytes } of archive.lister(signal).packs(through + 1)) {
+    if (id > end) break;
+    sum += bytes;
+  }
+  return sum;
 }
 
 /** More would be evicted as soon as the cluster runs. */
@@ -184,7 +210,7 @@ class Copy {
 
   async run(start: SnapshotName | null): Promise<Restored> {
     const { route, scribes } = this.#parts;
-    if (start === null) await this.#placePacks();
+    if (start === null) await this.#placePacks({ through: 0, live: [] });
     else
       await this.#copySnapshot(start).catch((error: unknown) => {
         // With a wrong key, older snapshots would only hide the reason.
@@ -207,7 +233,7 @@ class Copy {
     const { archive, cluster, scribes, options } = this.#parts;
     const { snapshot, packs, blocks } = await archive.getSnapshot(name, options.signal);
     this.#isDead = deadBy({ index: name.index, ...packs });
-    await this.#placePacks();
+    await this.#placePacks(packs);
     async function* counted(): AsyncGenerator<Uint8Array, void> {
       let done = 0;
       for await (const block of blocks()) {
@@ -260,12 +286,11 @@ class Copy {
   }
 
   /** The first host decides for all. A pack's id is the index of the entry that opened it. */
-  async #placePacks(): Promise<void> {
-    const { listing, route, cluster, homes, options } = this.#parts;
+  async #placePacks(packs: SnapshotPacks): Promise<void> {
+    const { archive, route, cluster, homes, options } = this.#parts;
     const { snapshot, segments } = route.plan();
     const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
-    let bytes = 0;
-    for (const [id, size] of listing.packs) if (id <= end && !this.#isDead(id)) bytes += size;
+    const bytes = await packBytes(archive, packs, end, options.signal);
     this.#isCold =
       cluster.restored?.coldThrough !== undefined ||
       (await goCold(bytes, homes, options.own?.setting.tiering === true));
@@ -306,7 +331,7 @@ class Copy {
 
   /** The first host decides where the history ends. The others check that they have come to the same. */
   async #ending(): Promise<RestoredFrom> {
-    const { archive, listing, cluster, options } = this.#parts;
+    const { archive, route, cluster, options } = this.#parts;
     const id = this.#last;
     if (cluster.restored !== undefined) {
       if (cluster.restored.id.index === id.index && cluster.restored.id.term === id.term) return cluster.restored;
@@ -316,12 +341,11 @@ class Copy {
       );
     }
     const progress = (share: number): void => options.progress?.('checking what came after it', share);
-    const skipped = await lateSkips(archive, listing, id.index, progress, options.signal);
+    const skipped = await lateSkips(archive, route.stretch, id.index, progress, options.signal);
     // The old cluster may have leapt itself after this entry, so the leap must also clear the end of its archive.
     const known = [
       { index: id.index, millis: this.#millis },
-      ...listing.segments.slice(-1).map(endOf),
-      ...listing.snapshots.slice(-1),
+      ...(await endsOf(archive, route.stretch, options.signal)),
     ];
     const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
     const firstIndex = Math.max(...leapt) + 1;

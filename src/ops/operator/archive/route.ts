@@ -8,9 +8,10 @@ import { type Batch, type EntryId, lastIndex } from '../../../core/types.ts';
 import { cutBatch } from '../../../wire/batch/batch.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { Segment } from '../../archive/format/contents.ts';
-import { type SegmentName, type SnapshotName, snapshotKey } from '../../archive/format/names.ts';
-import { planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
-import type { Listing, Restorable } from '../../archive/plan/spans.ts';
+import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
+import { isUntil, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
+import type { Restorable, Stretch } from '../../archive/plan/spans.ts';
+import { disagreementsIn } from './overlaps.ts';
 import { orFault, readAhead } from './reading.ts';
 import { notRestorable } from './wording.ts';
 
@@ -19,24 +20,32 @@ type TakePacks = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
 
 export class Route {
   readonly until: Until;
+  /** The names around the moment. */
+  readonly stretch: Stretch;
   /** What is wrong with the objects that were left out. */
   readonly faults: ScriptoriumError[] = [];
   readonly #archive: Archive;
   readonly #signal: AbortSignal | undefined;
   #usable: Restorable;
+  /** Nothing before this snapshot has been listed. */
+  #earliest: SnapshotName | null;
 
   /** Without `until`, the end of the archive: that stays the aim even if the objects at the end are damaged. */
-  constructor(archive: Archive, listing: Listing, until: Until | undefined, signal?: AbortSignal) {
+  static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
+    return new Route(archive, await archive.lister(signal).stretchAt(until), until, signal);
+  }
+
+  constructor(archive: Archive, stretch: Stretch, until: Until | undefined, signal?: AbortSignal) {
     this.#archive = archive;
     this.#signal = signal;
-    this.#usable = listing;
-    const index = lastListed(listing);
+    this.stretch = stretch;
+    this.#usable = stretch;
+    this.#earliest = stretch.start;
+    const index = lastListed(stretch);
     if (index === 0) throw new ScriptoriumError('BAD_OPTION', `${archive.url} holds nothing to restore`);
     this.until = until ?? { index };
-    const newest = listing.snapshots.findLast((name) => this.#isWanted(name.index, name.millis))?.index ?? 0;
-    for (const name of listing.incompleteSnapshots)
-      if (name.index > newest && this.#isWanted(name.index, name.millis))
-        this.faults.push(new ScriptoriumError('CORRUPT', `a part of ${snapshotKey(name)} is missing from the archive`));
+    for (const name of stretch.incompleteSnapshots)
+      if (name.index !== stretch.start?.index && isUntil(name, this.until)) this.faults.push(missingPart(name));
   }
 
   /** Throws an error that says what can be had instead. */
@@ -46,21 +55,36 @@ export class Route {
     throw notRestorable(this.#archive.url, this.until, plan, this.faults);
   }
 
-  avoid(name: SnapshotName | SegmentName, fault: ScriptoriumError): void {
+  /** Does without a snapshot, and lists the stretch before it if the route must now begin there. */
+  async avoidStart(name: SnapshotName, fault: ScriptoriumError): Promise<void> {
+    this.#avoid(name, fault);
+    const [{ segments, snapshots }, index] = [this.#usable, this.#earliest?.index];
+    if (index === undefined || snapshots.some((other) => isUntil(other, this.until))) return;
+    const earlier = await this.#archive.lister(this.#signal).stretchAt({ index: index - 1 });
+    this.#earliest = earlier.start;
+    this.#usable = {
+      segments: [...earlier.segments.filter((other) => other.lastIndex < index), ...segments],
+      snapshots: [...earlier.snapshots.filter((other) => other.index < index), ...snapshots],
+    };
+  }
+
+  #avoid(name: SnapshotName | SegmentName, fault: ScriptoriumError): void {
     const { segments, snapshots } = this.#usable;
     this.#usable = { segments: segments.filter((it) => it !== name), snapshots: snapshots.filter((it) => it !== name) };
     if (!this.faults.some(({ message }) => message === fault.message)) this.faults.push(fault);
   }
 
   /**
-   * Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. At a hole or at damage,
-   * throws an error that says what can be had instead.
+   * Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. At a hole, at damage or where
+   * objects disagree, throws an error that says what can be had instead.
    */
   async *log(
     start: SnapshotName | null,
     after: EntryId,
     takePacks?: TakePacks,
   ): AsyncGenerator<readonly Batch[], void> {
+    for (const found of await disagreementsIn(this.#archive, this.#usable, this.#signal))
+      if (isUntil(found, this.until)) throw found.error;
     let last = after;
     for (let isWhole = false; !isWhole; ) {
       isWhole = true;
@@ -69,7 +93,7 @@ export class Route {
       for await (const [name, segment] of readAhead(names, get)) {
         const batches = isScriptoriumError(segment) ? segment : await this.#take(segment, last, takePacks);
         if (isScriptoriumError(batches)) {
-          this.avoid(name, batches);
+          this.#avoid(name, batches);
           isWhole = false;
           break;
         }
@@ -96,10 +120,13 @@ export class Route {
   }
 
   #isWanted(index: number, millis: number): boolean {
-    return 'index' in this.until ? index <= this.until.index : millis <= this.until.millis;
+    return isUntil({ index, millis }, this.until);
   }
 }
 
-/** The highest index of which the archive has any trace. */
-export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Listing): number =>
+export const missingPart = (name: SnapshotName): ScriptoriumError =>
+  new ScriptoriumError('CORRUPT', `a part of ${keyOf(name)} is missing from the archive`);
+
+/** The highest index of which a stretch has any trace. */
+export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Stretch): number =>
   Math.max(segments.at(-1)?.lastIndex ?? 0, snapshots.at(-1)?.index ?? 0, incompleteSnapshots.at(-1)?.index ?? 0);

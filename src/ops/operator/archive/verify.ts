@@ -1,14 +1,16 @@
 /** Reads and checks everything that a restore from an archive could need, and says what can be restored. */
 
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
 import type { MachineCode } from '../../../core/types.ts';
 import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotPacks } from '../../archive/format/contents.ts';
-import { type SegmentName, type SnapshotName, segmentKey, snapshotKey } from '../../archive/format/names.ts';
-import { type Hole, holesOf, type Listing, type Span, spansOf } from '../../archive/plan/spans.ts';
+import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
+import { firstOf } from '../../archive/lister.ts';
+import { type Hole, holesOf, type Restorable, type Span, type Stretch, spansOf } from '../../archive/plan/spans.ts';
+import { disagreementsIn } from './overlaps.ts';
 import { checkedBundle, hasBundle, orFault, readAhead } from './reading.ts';
-import { lastListed } from './route.ts';
+import { lastListed, missingPart } from './route.ts';
 
 export interface Verified {
   readonly clusterId: string;
@@ -18,7 +20,7 @@ export interface Verified {
   /** By the objects that have passed. */
   readonly spans: readonly Span[];
   readonly holes: readonly Hole[];
-  /** Each names a damaged or missing object. */
+  /** Each names a damaged or missing object, or two that disagree. */
   readonly faults: readonly string[];
   readonly checked: Readonly<Record<'segments' | 'snapshots' | 'packs' | 'bundles', number>>;
 }
@@ -29,24 +31,34 @@ export interface VerifyOptions {
 
 /** The archive may grow meanwhile, and retention may run. Rejects with WRONG_KEY and STORE_FAILED. */
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
-  const listing = await archive.list();
-  await archive.checkKey(listing);
+  const newest = await archive.lister().stretchAt();
+  await archive.checkKey(newest);
   const check = new Check(archive);
-  for (const name of listing.incompleteSnapshots)
-    check.failed.set(
-      name,
-      new ScriptoriumError('CORRUPT', `a part of ${snapshotKey(name)} is missing from the archive`),
-    );
-  for (const [position, name] of listing.snapshots.entries()) {
-    await check.note(name, check.snapshot(name));
-    progress?.('checking snapshots', (position + 1) / listing.snapshots.length);
-  }
-  let done = 0;
-  for await (const _ of readAhead(listing.segments, (name) => check.note(name, check.segment(name))))
-    progress?.('checking the log', ++done / listing.segments.length);
-  return await check.result(listing);
+  const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
+  let startMillis: number | undefined;
+  // By time, since indexes leap.
+  const reached = (millis: number): void => {
+    startMillis ??= millis - 1;
+    progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
+  };
+  for await (const stretch of archive.lister().stretches(null)) await check.stretch(stretch, reached);
+  return await check.result();
 }
 
+/** The same spans and holes in few names: segments that touch are joined, and only the snapshots that begin a span are kept. */
+function condensed(names: Restorable): Restorable {
+  const segments: SegmentName[] = [];
+  for (const name of names.segments.toSorted((one, other) => one.firstIndex - other.firstIndex)) {
+    const last = segments.at(-1);
+    if (last === undefined || name.firstIndex > last.lastIndex + 1) segments.push(name);
+    else if (name.lastIndex > last.lastIndex)
+      segments[segments.length - 1] = { ...last, lastIndex: name.lastIndex, lastMillis: name.lastMillis };
+  }
+  const starts = new Set(spansOf(names).map(({ first }) => first.index));
+  return { segments, snapshots: names.snapshots.filter(({ index }) => starts.has(index)) };
+}
+
+/** Its memory grows with the faults that it finds, and not with the archive. */
 class Check {
   /** The objects that cannot be used, for a fault of their own or of one of their packs. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
@@ -56,9 +68,37 @@ class Check {
   /** The oldest snapshot that has passed. */
   #oldest: ({ readonly index: number } & SnapshotPacks) | null = null;
   #hasFirstEntry = false;
+  /** The last snapshot that has passed. */
+  #newest: SnapshotPacks = { through: 0, live: [] };
+  #passed: Restorable = { segments: [], snapshots: [] };
+  /** The names of the stretch before. */
+  #seen = new Set<SegmentName | SnapshotName>();
+  #lastListed = 0;
+  readonly #checked = { segments: 0, snapshots: 0, packs: 0 };
 
   constructor(archive: Archive) {
     this.#archive = archive;
+  }
+
+  async stretch(stretch: Stretch, reached: (millis: number) => void): Promise<void> {
+    const segments = stretch.segments.filter((name) => !this.#seen.has(name));
+    const snapshots = stretch.snapshots.filter((name) => !this.#seen.has(name));
+    this.#seen = new Set([...stretch.segments, ...stretch.snapshots]);
+    const isDead = deadBy(this.#newest);
+    for (const name of stretch.incompleteSnapshots) this.failed.set(name, missingPart(name));
+    for (const name of snapshots) await this.note(name, this.snapshot(name));
+    for await (const [{ lastMillis }] of readAhead(segments, (name) => this.note(name, this.segment(name))))
+      reached(lastMillis);
+    for (const { names, error } of await disagreementsIn(this.#archive, stretch))
+      for (const name of names) this.failed.set(name, error);
+    for (const id of this.#packs.keys()) if (isDead(id)) this.#packs.delete(id);
+    this.#passed = condensed({
+      segments: [...this.#passed.segments, ...segments.filter((name) => !this.failed.has(name))],
+      snapshots: [...this.#passed.snapshots, ...snapshots.filter((name) => !this.failed.has(name))],
+    });
+    this.#checked.segments += segments.length;
+    this.#checked.snapshots += snapshots.length;
+    this.#lastListed = lastListed(stretch);
   }
 
   async note(name: SegmentName | SnapshotName, checking: Promise<undefined>): Promise<void> {
@@ -72,6 +112,7 @@ class Check {
     for (const id of packs.live) await this.#pack(id);
     await this.#bundle(snapshot.code);
     this.#oldest ??= { index: name.index, ...packs };
+    this.#newest = packs;
   }
 
   async segment(name: SegmentName): Promise<undefined> {
@@ -83,46 +124,37 @@ class Check {
     for (const { swap } of batches) await this.#bundle(swap?.to);
   }
 
-  async result(listing: Listing): Promise<Verified> {
+  async result(): Promise<Verified> {
     const { clusterId, url } = this.#archive;
-    const retired = await this.#retired();
-    const passed = {
-      segments: listing.segments.filter((name) => !this.failed.has(name)),
-      snapshots: listing.snapshots.filter((name) => !this.failed.has(name)),
-    };
+    const passed = this.#passed;
     const spans = spansOf(passed);
     const holes = holesOf(passed);
     const end = Math.max(passed.segments.at(-1)?.lastIndex ?? 0, passed.snapshots.at(-1)?.index ?? 0);
-    if (end < lastListed(listing)) holes.push({ firstIndex: end + 1, lastIndex: lastListed(listing) });
-    const errors = [...this.failed].flatMap(([name, error]) => (retired(name) ? [] : [error]));
+    if (end < this.#lastListed) holes.push({ firstIndex: end + 1, lastIndex: this.#lastListed });
+    const errors = await this.#errors();
     const bundles = await Promise.all(this.#bundles.values());
     const faults = [...new Set([...errors, ...bundles.filter(isScriptoriumError)].map(({ message }) => message))];
-    const checked = {
-      segments: listing.segments.length,
-      snapshots: listing.snapshots.length,
-      packs: this.#packs.size,
-      bundles: this.#bundles.size,
-    };
+    const checked = { ...this.#checked, bundles: this.#bundles.size };
     const isWhole = spans.length > 0 && holes.length === 0 && faults.length === 0;
     return { clusterId, url, isWhole, spans, holes, faults, checked };
   }
 
-  /** Tells the objects that retention has deleted since they were listed: they are gone, and so is all before them. */
-  async #retired(): Promise<(name: SegmentName | SnapshotName) => boolean> {
-    if (this.failed.size === 0) return () => false;
-    const now = await this.#archive.list();
-    const keys = new Set([
-      ...now.segments.map(segmentKey),
-      ...[...now.snapshots, ...now.incompleteSnapshots].map(snapshotKey),
-    ]);
-    const start = spansOf(now)[0]?.first.index ?? 0;
-    return (name) =>
-      'tag' in name
-        ? name.index < start && !keys.has(snapshotKey(name))
-        : name.lastIndex <= start && !keys.has(segmentKey(name));
+  /** Leaves out the objects that retention has deleted since they were listed: they are gone, and so is all before them. */
+  async #errors(): Promise<ScriptoriumError[]> {
+    if (this.failed.size === 0) return [];
+    const lister = this.#archive.lister();
+    const hasFirstEntry = (await firstOf(lister.segments()))?.firstIndex === 1;
+    const start = hasFirstEntry ? 0 : ((await firstOf(lister.snapshots()))?.index ?? 0);
+    const errors: ScriptoriumError[] = [];
+    for (const [name, error] of this.failed) {
+      const isReplaced = 'index' in name ? name.index < start : name.lastIndex <= start;
+      if (!isReplaced || (await this.#archive.has(keyOf(name)))) errors.push(error);
+    }
+    return errors;
   }
 
   #pack(id: number): Promise<void> {
+    if (!this.#packs.has(id)) this.#checked.packs++;
     const checking = this.#packs.get(id) ?? this.#archive.getPack(id).then(() => {});
     this.#packs.set(id, checking);
     return checking;

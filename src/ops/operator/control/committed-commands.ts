@@ -215,9 +215,7 @@ class Feed {
     const { historyFrom } = await import('../archive/history.ts');
     try {
       this.#archive ??= await openArchive({ url, keyFile, clusterId });
-      const isBefore = ({ index, millis }: { index: Index; millis: number }) => index < from || millis < sinceMillis;
-      const { start, batches, lastIndex: last } = await historyFrom(this.#archive, isBefore, signal);
-      if (last < from) throw new ScriptoriumError('RANGE_GONE', `it lacks entry ${last + 1}`);
+      const { start, batches } = await historyFrom(this.#archive, from, sinceMillis, signal);
       const reader = new CommandReader(sinceMillis);
       if (start !== null) await reader.restore(start.snapshot, start.blocks(), false);
       return { reader, replacement: null, archived: batches() };

@@ -7,7 +7,7 @@ import { random } from '../../../base/random.ts';
 import type { Batch, Index, RestoreMark } from '../../../core/types.ts';
 import { type BatchPlace, encodeNoopBatch, encodeRestoreMark } from '../../../wire/batch/batch.ts';
 
-const MIN_LEAP = 2 ** 32 - 1;
+export const MIN_LEAP = 2 ** 32 - 1;
 /** Two years. A wrong clock must not use up the indexes: a session is named by one, in 48 bits. */
 const MAX_LEAP = 2 ** 46;
 const ENTRIES_PER_MILLI = 1000;

@@ -187,7 +187,7 @@ test('restoring', async (context) => {
     const shared = join(copy().url, '..');
     await new Archive(openStore(shared), 'ab'.repeat(16)).putSegment({ batches: [last], packs: [] });
     const idAt = (at: string) => withArchive({ url: at }, async ({ clusterId }) => clusterId);
-    await assert.rejects(idAt(shared), { message: new RegExp(`${archive.clusterId} \\(from entry 1 `) });
+    await assert.rejects(idAt(shared), { message: new RegExp(`${archive.clusterId} \\(up to entry ${f} `) });
     assert.equal(await idAt(join(shared, archive.clusterId)), archive.clusterId);
   });
 

@@ -57,6 +57,7 @@ export class Bucket {
           () => (objects.has(key) ? Buffer.from(objects.get(key)!.subarray(offset, offset + length)) : null),
           signal,
         ),
+      size: (key, signal) => request(() => objects.get(key)?.length ?? null, signal),
       async *list(folder, startAfter = '', signal) {
         const find = () => [...objects].filter(([key]) => key.startsWith(folder) && key > startAfter);
         const found = (await request(find, signal)).sort(([one], [other]) => (one < other ? -1 : 1));

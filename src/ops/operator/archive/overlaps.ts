@@ -1,0 +1,97 @@
+/**
+ * Objects that overlap must agree. Two leaders of one cluster write the same entries; a cluster and a copy of it do not, and
+ * nothing in the archive tells which of them is the real one.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { lastIndex } from '../../../core/types.ts';
+import type { Archive } from '../../archive/archive.ts';
+import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
+import type { Point, Restorable } from '../../archive/plan/spans.ts';
+import { orFault } from './reading.ts';
+
+type Name = SegmentName | SnapshotName;
+
+/** `millis` is the earlier of the two times that the entry has. */
+export interface Disagreement extends Point {
+  readonly names: readonly [Name, Name];
+  readonly error: ScriptoriumError;
+}
+
+/** What an object says of some entries. A snapshot tells only of its last one, and has no bytes. */
+interface Entries {
+  readonly first: number;
+  readonly last: number;
+  readonly term: number;
+  readonly millis: number;
+  readonly bytes?: Uint8Array;
+}
+
+const firstIn = (name: Name): number => ('index' in name ? name.index : name.firstIndex);
+const lastIn = (name: Name): number => ('index' in name ? name.index : name.lastIndex);
+
+/** Earliest first. Reads only the objects that overlap, and leaves damaged ones to whoever needs them. */
+export async function disagreementsIn(
+  archive: Archive,
+  { segments, snapshots }: Restorable,
+  signal?: AbortSignal,
+): Promise<Disagreement[]> {
+  const found: Disagreement[] = [];
+  /** Of the objects so far, the one that reaches furthest. It overlaps the next wherever any of them does. */
+  let furthest: { readonly name: Name; entries?: readonly Entries[] } | undefined;
+  for (const name of [...segments, ...snapshots].sort((one, other) => firstIn(one) - firstIn(other))) {
+    if (furthest === undefined || lastIn(furthest.name) < firstIn(name)) {
+      furthest = { name };
+      continue;
+    }
+    furthest.entries ??= await entriesOf(archive, furthest.name, signal);
+    const entries = await entriesOf(archive, name, signal);
+    const point = firstDifference(furthest.entries, entries);
+    if (point !== null) found.push(disagreement(point, furthest.name, name));
+    const reachesFurther = entries.length > 0 && lastIn(name) > lastIn(furthest.name);
+    if (reachesFurther || furthest.entries.length === 0) furthest = { name, entries };
+  }
+  return found.sort((one, other) => one.index - other.index);
+}
+
+async function entriesOf(archive: Archive, name: Name, signal?: AbortSignal): Promise<readonly Entries[]> {
+  if ('index' in name) {
+    const head = await orFault(archive.getSnapshot(name, signal));
+    if (isScriptoriumError(head)) return [];
+    return [{ first: name.index, last: name.index, term: head.snapshot.id.term, millis: name.millis }];
+  }
+  const segment = await orFault(archive.getSegment(name, signal));
+  if (isScriptoriumError(segment)) return [];
+  return segment.batches.map((batch) => {
+    const { firstIndex: first, term, timestampMillis: millis, bytes } = batch;
+    return { first, last: lastIndex(batch), term, millis, bytes };
+  });
+}
+
+function firstDifference(ones: readonly Entries[], others: readonly Entries[]): Point | null {
+  for (let [at, otherAt] = [0, 0]; at < ones.length && otherAt < others.length; ) {
+    const [one, other] = [ones[at]!, others[otherAt]!];
+    const index = Math.max(one.first, other.first);
+    if (index <= Math.min(one.last, other.last) && !agree(one, other))
+      return { index, millis: Math.min(one.millis, other.millis) };
+    if (one.last <= other.last) at++;
+    else otherAt++;
+  }
+  return null;
+}
+
+const agree = (one: Entries, other: Entries): boolean =>
+  one.bytes !== undefined && other.bytes !== undefined
+    ? Buffer.compare(one.bytes, other.bytes) === 0
+    : one.term === other.term && one.millis === other.millis;
+
+function disagreement(point: Point, one: Name, other: Name): Disagreement {
+  const message =
+    `the archive has two histories: ${keyOf(one)} and ${keyOf(other)} differ at entry ${point.index}, as if a copy of ` +
+    `the cluster had written there; move the copy's objects away, or restore with \`--until ${point.index - 1}\``;
+  return {
+    ...point,
+    names: [one, other],
+    error: new ScriptoriumError('CORRUPT', message, { outcome: 'not-executed' }),
+  };
+}
