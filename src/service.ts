@@ -45,6 +45,8 @@ export type {
 // What a service tells of itself
 
 export { formatBytes, formatCount, formatCounted, formatSpan } from './base/format.ts';
+export { FAILING_JOB, FULL_PORT, UNUSABLE_FILE } from './base/troubles/kinds.ts';
+export { periodicJob } from './base/troubles/periodic-job.ts';
 export {
   type Severity,
   type Trouble,

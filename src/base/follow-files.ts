@@ -31,7 +31,7 @@ export function followFiles(paths: readonly string[], seen: string, changed: () 
     if (now !== last && !isOver)
       await changed().then(
         () => (last = now),
-        () => {},
+        () => (last = ''), // also files that are put back as they were are a change then
       );
     if (!isOver) later();
   };

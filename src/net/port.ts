@@ -1,9 +1,12 @@
 /** A port with a limited number of connections, and with TLS if the server has credentials. */
+
 import { createServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
+import { FULL_PORT, RECURRING_MILLIS } from '../base/troubles/kinds.ts';
+import type { Troubles } from '../base/troubles/troubles.ts';
 import { addressOf } from './address.ts';
 import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { endGently } from './lingering-close.ts';
@@ -58,6 +61,11 @@ export interface PortOptions {
   refusal?(reason: string): string;
   /** @defaultValue none: nothing is logged */
   readonly log?: Logger;
+  /**
+   * Is told when there is no place for a connection. With `worker.troubles`, `check` then shows `full-port`.
+   * @defaultValue none
+   */
+  readonly troubles?: Pick<Troubles, 'report'> | undefined;
 }
 
 export interface Port {
@@ -96,7 +104,11 @@ export async function openPort(options: PortOptions): Promise<Port> {
     if (enterSocket(limiter, socket)) {
       if (secure === null) options.connected(socket, null);
       else secure.accept(socket);
-    } else if (options.full === undefined || secure !== null) socket.destroy();
+      return;
+    }
+    const what = `all ${capacity} places of its port ${port} are taken`;
+    options.troubles?.report(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
+    if (options.full === undefined || secure !== null) socket.destroy();
     else options.full(socket);
   });
   const port = await listen(server, host, options.port);

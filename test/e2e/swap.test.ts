@@ -181,6 +181,7 @@ test('under load, a migration that throws leaves the old version serving, a soun
   const { security } = await openSecurity(undefined);
   const http = await startStreamsServer({
     service: workers[0]!,
+    troubles: workers[0]!.troubles,
     host: '127.0.0.1',
     port: 0,
     security,

@@ -96,7 +96,6 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
       damaged: 0,
       repaired: 0,
       isFull: false,
-      compactionError: null,
       lastError: null,
     },
     objects: { held: 0, bytes: 0, damaged: [], missing: [], repaired: 0, lastError: null },

@@ -3,6 +3,7 @@
  * port stops reading while too many requests wait, and stops executing while the client does not read its replies. It has no
  * passwords, so beyond loopback it must admit only holders of certificates, unless the worker is `insecure`.
  */
+
 import type { Socket } from 'node:net';
 import type { Security } from '../../hosting.ts';
 import {
@@ -15,7 +16,7 @@ import {
   readRequests,
   watchForStalls,
 } from '../../hosting.ts';
-import type { ErrorCode, LogService, ProposeOptions, WorkerStatus } from '../../service.ts';
+import type { ErrorCode, LogService, ProposeOptions, Troubles, WorkerStatus } from '../../service.ts';
 import { isScriptoriumError, systemClock } from '../../service.ts';
 import * as resp from '../resp/encode.ts';
 import { ProtocolError, type Request, RequestParser } from '../resp/request-parser.ts';
@@ -43,7 +44,7 @@ export interface RespServerOptions {
   /** Maximum number of clients; default 1000; fewer if the process may open only few files. */
   readonly maxConnections?: number;
   /** Its state machine must be the key-value store. */
-  readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { status(): WorkerStatus };
+  readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { readonly troubles?: Troubles; status(): WorkerStatus };
 }
 
 export interface RespServer {
@@ -64,6 +65,7 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
     port: options.port,
     security,
     capacity: descriptorBudget('protocol', maxConnections),
+    troubles: worker.troubles,
     hasLoginTimeout: security.credentials !== null,
     connected(socket, name) {
       const admit = (): void => port.admit(socket);

@@ -24,6 +24,8 @@ import {
   isScriptoriumError,
   type Logger,
   ScriptoriumError,
+  type Troubles,
+  UNUSABLE_FILE,
   type WorkerContext,
 } from '../../service.ts';
 import * as resp from '../resp/encode.ts';
@@ -82,6 +84,8 @@ export class RedisEngine implements Engine {
   #port: Port | null = null;
   #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
   #host: RedisHost | null = null;
+  /** The ports are opened before there is a worker. */
+  #troubles: Troubles | null = null;
   #refused: readonly string[] = [];
   #unfollow: () => void = () => {};
 
@@ -129,6 +133,7 @@ export class RedisEngine implements Engine {
   }
 
   async start(worker: EngineContext): Promise<RedisHost> {
+    this.#troubles = worker.troubles;
     const { config, timeoutMillis, log } = this.#options;
     const server = await startServer(this.#options.server, config, log);
     let control: Control | null = null;
@@ -209,6 +214,7 @@ export class RedisEngine implements Engine {
       security,
       capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
       hasLoginTimeout,
+      troubles: { report: (...trouble) => this.#troubles?.report(...trouble) },
       isOpen: users !== undefined, // whoever has no certificate needs a password
       connected: (socket, name) => {
         this.#sockets.add(socket);
@@ -260,10 +266,11 @@ export class RedisEngine implements Engine {
     const { users: path, log } = this.#options;
     try {
       if (this.#host !== null) await this.#users.readAgain(this.#host.control);
+      this.#troubles?.clear(UNUSABLE_FILE, 'users');
       log.info({ path }, 'the users of the Redis port were read again');
     } catch (error) {
       if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
-      log.warn({ path, error: String(error) }, 'changed users are not used');
+      this.#troubles?.report(UNUSABLE_FILE, 'changed users are not used', { key: 'users', cause: error });
     }
   }
 }

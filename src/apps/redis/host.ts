@@ -9,6 +9,7 @@ import {
   type EngineContext,
   type EngineLog,
   type EngineServer,
+  FAILING_JOB,
   type Index,
   isScriptoriumError,
   type Logger,
@@ -31,6 +32,7 @@ import { type Check, checkIn, isKind, KIND, ReplicationJoiner } from './replicat
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { checkedRdb, snapshotOf, stateIn } from './replication/snapshot-format.ts';
 import type { Contents } from './status.ts';
+import { SHOWN_MILLIS } from './status.ts';
 
 export interface RedisHostOptions {
   readonly server: Server;
@@ -327,12 +329,13 @@ export class RedisHost implements EngineServer {
   }
 
   async #verify(check: Check): Promise<void> {
+    const [{ troubles }, key] = [this.#options.worker, "the Redis server cannot be compared with the leader's"];
     try {
       const what = await verify(this.control, check);
       if (what !== null) this.#differs(what);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      this.#options.log.warn({ error: error.message }, "the Redis server cannot be compared with the leader's");
+      troubles.report(FAILING_JOB, key, { key, cause: error, forMillis: SHOWN_MILLIS });
     }
   }
 

@@ -1,5 +1,11 @@
 /** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
-import { counter, type ServiceFinding, type ServiceMetric, type WorkerStatus } from '../../service.ts';
+import {
+  counter,
+  type ServiceFinding,
+  type ServiceMetric,
+  type TroubleKind,
+  type WorkerStatus,
+} from '../../service.ts';
 
 export const ENGINE_NAME = 'Redis';
 
@@ -40,6 +46,16 @@ export const differenceFinding = (workerId: string, { difference }: Contents): S
   costs: 'clients get different answers from different workers',
   remedy: 'see docs/operating/state-divergence.md',
 });
+
+/** For how long `check` shows a comparison that has failed or has found a difference: long enough for an alert. */
+export const SHOWN_MILLIS = 3_600_000;
+
+export const ACCEPTED_DIFFERENCE: TroubleKind = {
+  code: 'accepted-difference',
+  severity: 'warning',
+  costs: 'some keys may not be as clients were told',
+  remedy: "check the key that this worker's log names; the finding ends after an hour",
+};
 
 /** Of all servers that this worker has had: a difference ends its server. */
 export interface ComparisonCounts {

@@ -48,5 +48,11 @@ const checkOptions = optionsCheck<ServeStreamsOptions>({
 export async function serveStreams(worker: BareWorker, options: ServeStreamsOptions): Promise<StreamsPort> {
   checkOptions(options);
   const { startStreamsServer } = await import('./server.ts');
-  return await startStreamsServer({ ...options, security: worker.security, service: worker, log: silentLogger });
+  return await startStreamsServer({
+    ...options,
+    security: worker.security,
+    service: worker,
+    troubles: worker.troubles,
+    log: silentLogger,
+  });
 }

@@ -4,6 +4,8 @@ import type { NativeLink } from '../../base/addon/addon.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { DUPLICATE_SERVER, FAULTY_PEER, FULL_PORT, RECURRING_MILLIS } from '../../base/troubles/kinds.ts';
+import { Troubles } from '../../base/troubles/troubles.ts';
 import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
@@ -35,6 +37,8 @@ const MAX_ACCEPTED_LINKS = 1024;
 /** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 const CLOSE_REPLACED = 4000;
+/** A duplicate that still runs is noticed again within this time. */
+const DUPLICATE_MILLIS = 5 * SWEEP_MILLIS;
 
 export interface LinksHandlers {
   /** Called when a handshake with a peer succeeds. `linkDown` is not called for an older link that is replaced. */
@@ -56,6 +60,8 @@ export interface LinksOptions {
   /** The identity that this node sends in handshakes. The port in its address may be 0 until the node listens. */
   readonly identity: LinkIdentity & { readonly role: PeerRole };
   readonly log: Logger;
+  /** Default: they are only logged. */
+  readonly troubles?: Troubles;
   readonly clock: Clock;
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
@@ -131,8 +137,13 @@ export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): W
   return null;
 }
 
+/** Whether this `failure` of a link says that one side does not accept the other's certificate. */
+export const isRefusedCertificate = (failure: string | null | undefined): boolean =>
+  failure?.startsWith('BAD_CERTIFICATE') === true;
+
 export class Links {
   readonly #options: LinksOptions;
+  readonly #troubles: Troubles;
   #identity: LinksOptions['identity'];
   readonly #peers = new Map<PeerKey, PeerLink>();
   readonly #wanted = new Map<string, Dialer>();
@@ -155,6 +166,7 @@ export class Links {
 
   constructor(options: LinksOptions) {
     this.#options = options;
+    this.#troubles = options.troubles ?? new Troubles(options.log, options.clock);
     this.#identity = options.identity;
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
@@ -286,6 +298,16 @@ export class Links {
     );
   }
 
+  /** Null unless certificates are the reason for most of the links that this node cannot open. */
+  get refusal(): ScriptoriumError | null {
+    const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
+    const refused = failing.filter(({ lastFailure }) => isRefusedCertificate(lastFailure));
+    if (2 * refused.length <= failing.length) return null;
+    const { address, lastFailure } = refused[0]!;
+    const why = lastFailure?.replace('BAD_CERTIFICATE', address);
+    return new ScriptoriumError('BAD_CERTIFICATE', `${why}; \`scriptorium certificate\` makes a new one`);
+  }
+
   /** `whyNoFastPath`: what keeps a scribe from using its native links. */
   status(whyNoFastPath: string | null = null): LinksStatus {
     return {
@@ -352,6 +374,7 @@ export class Links {
 
   #accept(link: Link): LinkHandlers {
     if (this.#closed || !this.#limiter.enter(link)) {
+      if (!this.#closed) this.#reportFull();
       link.close(CLOSE_TRY_LATER, 'too many links');
       return { message: () => undefined, closed: () => undefined };
     }
@@ -388,7 +411,10 @@ export class Links {
       address: wanted.address,
       maxFrameBytes: MAX_FRAME_BYTES,
       maxOutboxBytes: MAX_OUTBOX_BYTES,
-      failed: (reason) => wanted.ended(reason),
+      failed: (reason, isRefused) =>
+        isRefused === true
+          ? this.#refused(wanted.address, new ScriptoriumError('BAD_CERTIFICATE', reason), wanted)
+          : wanted.ended(reason),
       opened: (link) =>
         dialHandshake(
           link,
@@ -419,6 +445,7 @@ export class Links {
   #refused(remote: string, error: ScriptoriumError, wanted?: Dialer): void {
     if (this.#closed) return;
     this.#refusals += 1;
+    if (wanted === undefined && error.code === 'OVERLOADED') this.#reportFull(error);
     const why = `${error.code}: ${error.message}`;
     const shouldReport =
       wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
@@ -426,6 +453,10 @@ export class Links {
     // Log no warning if a connection ends before the handshake: cancelled clients and port probes cause this, too.
     if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'no handshake');
     else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
+  }
+
+  #reportFull(cause?: ScriptoriumError): void {
+    this.#troubles.report(FULL_PORT, 'its port has no place for further links', { cause, forMillis: RECURRING_MILLIS });
   }
 
   #admitPeer(
@@ -450,6 +481,12 @@ export class Links {
         this.#violations += 1;
         if (this.#rateLimitedLog.shouldReport(`${from.key} ${code}: ${message}`))
           log.warn({ peer: from.key, remote: link.remote, code, reason: message }, 'protocol violation');
+        if (!from.isReader)
+          this.#troubles.report(FAULTY_PEER, `${other.role} ${other.id} has broken the protocol`, {
+            key: other.id,
+            cause: message,
+            forMillis: RECURRING_MILLIS,
+          });
       },
       ended: (from, code, reason) => this.#ended(from, code, reason),
     });
@@ -470,7 +507,7 @@ export class Links {
     this.#peers.set(peer.key, peer);
     this.#peersChanged();
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
-    this.#warnOfDuplicate(peer.peer);
+    this.#reportDuplicate(peer.peer);
     if (peer.peer.role === 'worker' && !peer.isReader) this.#olderWorkers.came(peer.peer.identity, peer.protocol);
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
@@ -479,19 +516,19 @@ export class Links {
   #isCopy(nonVoter: PeerLink, older: PeerLink): boolean {
     if (nonVoter.peer.role !== 'scribe' || nonVoter.listensAt === older.listensAt || !older.isAlive) return false;
     const { scribeId, storageUuid } = nonVoter.peer;
-    const fields = { scribeId, storageUuid, addresses: [older.listensAt, nonVoter.listensAt] };
-    if (this.#rateLimitedLog.shouldReport(`copy ${storageUuid} ${nonVoter.listensAt}`))
-      this.#options.log.error(fields, 'two scribes run on copies of one directory; the second is not served');
+    const what = `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, and at ${nonVoter.listensAt}, which is not served`;
+    this.#troubles.report(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
     return true;
   }
 
-  #warnOfDuplicate(nonVoter: Peer): void {
-    if (nonVoter.role !== 'worker') return;
+  #reportDuplicate(nonVoter: Peer): void {
+    if (nonVoter.role !== 'worker' || nonVoter.identity.workerId === LOG_READER) return;
     const own = identifyPeer(this.#identity).peer;
     const duplicate = findDuplicate(nonVoter.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
     if (duplicate === null) return;
     const { workerId, address } = nonVoter.identity;
-    this.#options.log.error({ workerId, addresses: [duplicate.address, address] }, 'two workers run under one id');
+    const what = `two workers run under one id: ${workerId} at ${duplicate.address} and at ${address}`;
+    this.#troubles.report(DUPLICATE_SERVER, what, { key: workerId, forMillis: DUPLICATE_MILLIS });
   }
 
   /**
@@ -522,6 +559,7 @@ export class Links {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) {
+        this.#reportDuplicate(peer.peer);
         const tooOld = peer.isReader ? null : this.#whyTooOld(peer.protocol);
         if (tooOld === null) peer.sweep();
         else peer.close(CLOSE_POLICY, `WRONG_PROTOCOL: ${tooOld}`);

@@ -30,7 +30,7 @@ export interface ObjectsStatus {
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  /** The `detail` of the trouble `failing-repair`, for earlier versions; null without one. */
   readonly lastError: string | null;
 }
 
@@ -47,9 +47,7 @@ export interface PacksStatus {
   readonly repaired: number;
   /** True if the last pack was refused for lack of space, and none was deleted since. */
   readonly isFull: boolean;
-  /** Why segments with bodies cannot be kept or compacted; null if they can. */
-  readonly compactionError: string | null;
-  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  /** The `detail` of the trouble `failing-repair`, for earlier versions; null without one. */
   readonly lastError: string | null;
 }
 

@@ -3,6 +3,7 @@
  * `ca.crt`, and the serial numbers of withdrawn certificates in `revoked`. While there is a file `optional`, connections
  * without TLS are allowed too. When the files change, they are read again.
  */
+
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -14,6 +15,8 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
 import { random } from '../../base/random.ts';
+import { UNUSABLE_FILE } from '../../base/troubles/kinds.ts';
+import { type Trouble, Troubles } from '../../base/troubles/troubles.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
@@ -142,6 +145,8 @@ interface Guarded {
 export class Credentials {
   readonly directory: string;
   readonly #log: Logger;
+  /** Their own list, since several servers of a process may share them. */
+  readonly #troubles: Troubles;
   #material: Material;
   readonly #stop: () => void;
   readonly #guarded = new Map<Identified, Guarded>();
@@ -151,6 +156,7 @@ export class Credentials {
   private constructor(directory: string, log: Logger, material: Material, seen: string | null) {
     this.directory = directory;
     this.#log = log;
+    this.#troubles = new Troubles(log);
     this.#material = material;
     this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
@@ -174,6 +180,11 @@ export class Credentials {
   replace(files: CertificateFiles): void {
     this.#material = materialOf(MEMORY, files);
     this.#changed();
+  }
+
+  /** What is wrong with the files. The status of a server includes it. */
+  get troubles(): readonly Trouble[] {
+    return this.#troubles.list();
   }
 
   /** Whom the certificate names. */
@@ -315,22 +326,14 @@ export class Credentials {
       this.#material = material;
     } catch (error) {
       // The files may be half replaced. The former ones are used until the new ones fit together.
-      this.#complain(String(error));
+      this.#troubles.report(UNUSABLE_FILE, 'changed certificates are not used', { cause: error });
       throw error;
     }
     this.#changed();
   }
 
-  #complaint = '';
-
-  #complain(complaint: string): void {
-    if (complaint === this.#complaint) return;
-    this.#complaint = complaint;
-    this.#log.warn({ directory: this.directory, error: complaint }, 'changed certificates are not used');
-  }
-
   #changed(): void {
-    this.#complaint = '';
+    this.#troubles.clear(UNUSABLE_FILE);
     this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
     let turn = 0;
     for (const [socket, guarded] of this.#guarded) {

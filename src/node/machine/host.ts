@@ -2,6 +2,7 @@
  * Hosts one state machine in its own thread. When the thread dies, its state is lost, and all unanswered and later
  * calls fail with STATE_MACHINE_FAILED. Whether to start another host is for the owner to decide.
  */
+
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
@@ -30,6 +31,7 @@ import type {
   SnapshotOutcome,
   Task,
 } from './tasks.ts';
+import { EMPTY_QUERY } from './tasks.ts';
 import type { ThrownError } from './thrown-errors.ts';
 import { Watchdog } from './watchdog.ts';
 
@@ -373,7 +375,7 @@ export class MachineHost {
       const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#handedIndex, queries };
       const flat = flattenRead(task);
       const { bytes: section, count, thrown } = (await this.#run(task, [flat[0]], flat)) as ReadOutcome;
-      for (const error of thrown) this.#options.threw?.(error);
+      if (queries[0] !== EMPTY_QUERY) for (const error of thrown) this.#options.threw?.(error);
       return decodeResults(Buffer.from(section.buffer), count).map(({ failed, bytes }) =>
         failed ? decodeThrown(bytes) : bytes,
       );

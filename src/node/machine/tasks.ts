@@ -168,3 +168,9 @@ export interface ReadOutcome {
 
 /** The next block of a snapshot, null after the last one; or why there is none. */
 export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };
+
+/**
+ * The worker asks this to verify snapshots, since many state machines answer it with a summary of their state. It is no mistake
+ * to throw for this very object, so that is not logged.
+ */
+export const EMPTY_QUERY = new Uint8Array(0);

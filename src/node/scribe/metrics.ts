@@ -3,6 +3,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { Durations } from '../../base/durations.ts';
 import type { Logger } from '../../base/log.ts';
+import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/troubles/kinds.ts';
 import { Troubles } from '../../base/troubles/troubles.ts';
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
@@ -27,11 +28,9 @@ export class ScribeMetrics {
   #measured: () => void = () => {};
   #leader: WorkerIdentity | null = null;
   #disbelieved: WorkerIdentity | null = null;
-  readonly #log: Logger;
 
   constructor(directory: string, clock: Pick<Clock, 'now' | 'setTimer'>, log: Logger) {
     this.directory = directory;
-    this.#log = log;
     this.#clock = clock;
     this.history = new History(clock);
     this.troubles = new Troubles(log, clock);
@@ -61,7 +60,8 @@ export class ScribeMetrics {
     const { leader, disbelieved } = core;
     if (disbelieved !== this.#disbelieved && disbelieved !== null) {
       const { workerId, address } = disbelieved;
-      this.#log.error({ workerId, address }, 'this worker names a term far ahead, and is not believed; is it sound?');
+      const what = `worker ${workerId} at ${address} names a term far ahead, and is not believed`;
+      this.troubles.report(FAULTY_PEER, what, { key: `term of ${workerId}`, forMillis: NOTABLE_MILLIS });
       this.history.note('fault', { detail: `worker ${workerId} names a term far ahead` });
     }
     this.#disbelieved = disbelieved;

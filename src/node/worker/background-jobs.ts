@@ -33,9 +33,9 @@ export class BackgroundJobs {
     this.#worker = worker;
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
-    this.deploys = new Deploys(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
+    this.deploys = new Deploys(worker, this.snapshots, this.services);
     this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
     this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);

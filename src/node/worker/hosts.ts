@@ -4,6 +4,7 @@ import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
@@ -40,11 +41,11 @@ const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 /** Resolves with a host whose state is empty. `fetch` gets code from the scribes. */
 export function startHost(
-  { machine, crashes, log }: WorkerIncarnationOptions,
+  { machine, crashes, log, troubles }: WorkerIncarnationOptions,
   fetch: CodeLibrary['fetch'],
 ): Promise<StateHost> {
   return isEngine(machine)
-    ? EngineHost.open(machine, crashes)
+    ? EngineHost.open(machine, crashes, troubles)
     : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
 }
 
@@ -78,14 +79,15 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, driver, peers, followers, signal } = worker;
+    const { options, driver, peers, followers, signal, troubles } = worker;
     const { log, workerId } = options;
     this.observer = services;
     const transferLeadership = driver.transferLeadership.bind(driver);
-    const memory = new MemoryWatch({ peers, log, host: this, followers, transferLeadership });
+    const memory = new MemoryWatch({ peers, log, troubles, host: this, followers, transferLeadership });
     const comparison = new StateComparison({
       peers,
       log,
+      troubles,
       workerId,
       followers,
       digests: () => this.digests,
@@ -131,10 +133,11 @@ class EngineHost implements StateHost {
     this.#crash = crash;
   }
 
-  static async open(engine: Engine, crashes: CrashHistory): Promise<EngineHost> {
+  static async open(engine: Engine, crashes: CrashHistory, troubles: Troubles): Promise<EngineHost> {
     const crash = new AbortController();
     let host: EngineHost | undefined;
     const server = await engine.start({
+      troubles,
       died: (cause) => crash.abort(cause),
       blame: (index) => (host === undefined ? crashes.ofLog(index) : host.#blame(index)),
       passed: (index) => crashes.applied(index),

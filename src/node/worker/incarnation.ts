@@ -66,6 +66,7 @@ export class WorkerIncarnation {
       ...options.access,
       identity: { role: 'worker', id: options.workerId, key: incarnation, address },
       log: options.log,
+      troubles: options.troubles,
       clock: systemClock,
       configuration: () => this.#driver?.core.configuration.configuration,
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
@@ -130,7 +131,7 @@ export class WorkerIncarnation {
     return this.#withJobs(({ snapshots }) => snapshots.take());
   }
 
-  get links(): Pick<Links, 'workers' | 'status'> {
+  get links(): Pick<Links, 'workers' | 'status' | 'refusal'> {
     return this.#links;
   }
 
@@ -213,6 +214,7 @@ export class WorkerIncarnation {
   }
 
   async #heardScribe(from: PeerKey, reply: ProbeReply): Promise<void> {
+    if (this.#options.crashLoop.isBackingOff) return; // the scribes are asked again
     this.#heardMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
     try {
       const first = await this.#search.heard(from, reply);

@@ -56,7 +56,7 @@ import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
 import { ForwardingClients } from './proposals/forwarding-clients.ts';
 import { OwnProposal } from './proposals/own-proposal.ts';
 import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
-import { decideRestart } from './restart-policy.ts';
+import { CrashLoop, decideRestart } from './restart-policy.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
 
@@ -127,6 +127,7 @@ export abstract class BareWorker implements LogService {
   readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
+  readonly #crashLoop: CrashLoop;
   readonly #poison = new PoisonEntries();
   readonly #unusable = new Set<ObjectId>();
   /** @internal */
@@ -153,6 +154,7 @@ export abstract class BareWorker implements LogService {
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
     this.troubles = new Troubles(this.#log);
+    this.#crashLoop = new CrashLoop(this.troubles, systemClock);
     this.#batchLimits = options;
     this.#settings = new SettingsLease({
       names: ['maxBatchBytes', 'maxBatchesInFlight'],
@@ -165,7 +167,14 @@ export abstract class BareWorker implements LogService {
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;
       const view = driver?.clusterView ?? unavailableView(this.#noContact());
-      return { ...view, applied: driver?.applied ?? 0, engineFault: this.#current?.host.whyNotReady };
+      const isCutOff = ['NO_QUORUM', 'UNREACHABLE'].includes(view.unavailableReason?.code ?? '');
+      const unavailableReason = (isCutOff ? this.#current?.links.refusal : null) ?? view.unavailableReason;
+      return {
+        ...view,
+        unavailableReason,
+        applied: driver?.applied ?? 0,
+        engineFault: this.#current?.host.whyNotReady,
+      };
     }, this.#log);
     this.address = options.advertise ?? addressOf(options.host, options.port);
     this.failed = new Promise((resolve) => {
@@ -321,7 +330,7 @@ export abstract class BareWorker implements LogService {
   }
 
   #noContact(): ScriptoriumError {
-    return this.#current === null
+    return this.#current === null || this.#crashLoop.isBackingOff
       ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
       : (this.#current.restoring ??
           new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
@@ -456,6 +465,7 @@ export abstract class BareWorker implements LogService {
       proposals: this.#proposals,
       settings: this.#settings,
       crashes: this.#crashes,
+      crashLoop: this.#crashLoop,
       poison: this.#poison,
       unusable: this.#unusable,
       metrics: this.metrics,
@@ -492,6 +502,7 @@ export abstract class BareWorker implements LogService {
     else {
       this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
       this.metrics.history.note('fault', { detail: 'the state machine died' });
+      this.#crashLoop.crashed(cause, isEngine(this.#options.machine));
     }
     if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
     this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {

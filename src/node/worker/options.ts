@@ -36,6 +36,7 @@ import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
+import type { CrashLoop } from './restart-policy.ts';
 import type { LazyService, ServiceFactory } from './service.ts';
 
 /** The options of a worker that belong to no service. */
@@ -131,6 +132,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
   readonly crashes: CrashHistory;
+  readonly crashLoop: Pick<CrashLoop, 'isBackingOff'>;
   readonly poison: PoisonEntries;
   /** See `StateRecoveryOptions.unusable`. */
   readonly unusable: Set<ObjectId>;

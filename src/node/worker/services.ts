@@ -49,7 +49,7 @@ export class Services {
     this.#supervision = {
       clock: systemClock,
       alarmClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
-      log: options.log,
+      troubles: options.troubles,
       contextOf: (signal, name) => this.#contextOf(signal, name),
       requestReport: () => worker.host.requestReport(),
     };
@@ -144,6 +144,15 @@ export class Services {
 
   metrics(): readonly ServiceMetric[] {
     return this.#running.flatMap((service) => service.metrics());
+  }
+
+  /**
+   * The services that new code must go on requiring. Only the one that stores packs can tell which of them an entry needs, so
+   * without it an archive that lags would get the entries and not their packs.
+   */
+  get indispensable(): readonly string[] {
+    const { serviceTable } = this.#worker.options;
+    return this.#packOwners.flatMap(({ name }) => (typeof serviceTable[name] === 'function' ? [] : name));
   }
 
   /** Null if none has anything to flush. */

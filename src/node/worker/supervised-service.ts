@@ -3,14 +3,15 @@
  * in the status. A service that may have missed a change of the state must never answer again.
  */
 
-import { inspect, types } from 'node:util';
+import { types } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
 import { checkArgument, type Rule } from '../../base/options.ts';
+import { FAILED_READ, FAILED_SERVICE, FAILING_JOB, HELD_WRITES, RECURRING_MILLIS } from '../../base/troubles/kinds.ts';
+import { shown, type TroubleKind, type Troubles } from '../../base/troubles/troubles.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Index } from '../../core/types.ts';
-import type { ServiceFinding, ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { PackCatalog } from '../../wire/pack.ts';
@@ -25,31 +26,17 @@ const HANG_MILLIS = 30_000;
 /** A service that has admitted no command for so long shows in `check`. */
 const HELD_MILLIS = 10_000;
 const STOP_MILLIS = 5000;
-const FAULT_SHOWN_MILLIS = 60_000;
 const MAX_STATUS_BYTES = 64 * 1024;
-const MAX_FAULT_CHARACTERS = 500;
 /** The other errors of a call tell of the cluster, such as a lost quorum, and have findings of their own. */
 const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
-
-export const FAILED_SERVICE = {
-  code: 'failed-service',
-  severity: 'warning',
-  costs: 'its work is not done, and this worker may refuse queries',
-  remedy: 'correct the service, and restart the workers with it',
-} as const;
-
-export const HELD_WRITES = {
-  code: 'held-writes',
-  severity: 'warning',
-  costs: 'commands wait, and fail at their deadline',
-  remedy: 'mend what the reason names; commands with `evenIfFull` still pass',
-} as const;
+/** With these, stored data could not be read. */
+const READ_FAULTS: readonly ErrorCode[] = ['CORRUPT', 'IO_ERROR', 'STORE_FAILED'];
 
 export interface Supervision {
   readonly clock: Clock;
   /** For `wakeAt`. Its timers may fire early. */
   readonly alarmClock: Clock;
-  readonly log: Logger;
+  readonly troubles: Troubles;
   contextOf(signal: AbortSignal, name: string): Omit<WorkerContext, 'wakeAt'>;
   /** Has `applied` or `missedReport` called soon. */
   requestReport(): void;
@@ -90,7 +77,8 @@ export class SupervisedService {
   #report: { readonly value: unknown } | null = null;
   #awaitsReport = false;
   #refusal: { readonly why: string; readonly since: number } | null = null;
-  #fault: { readonly text: string; readonly at: number } | null = null;
+  /** Why it is down; null unless a hook has failed. */
+  #fault: string | null = null;
   #cancelRestart: (() => void) | null = null;
   #isStopped = false;
 
@@ -108,7 +96,7 @@ export class SupervisedService {
 
   /** The error for those who need the service while it is down. Clients retry after it. */
   get unavailable(): ScriptoriumError {
-    const why = this.#fault === null ? 'starts or stops' : `has failed (${this.#fault.text})`;
+    const why = this.#fault === null ? 'starts or stops' : `has failed (${this.#fault})`;
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
@@ -151,6 +139,7 @@ export class SupervisedService {
   changed(): void {
     this.tell('changed', (hooks) => hooks.changed?.());
     this.#instance?.alarm.arm();
+    if (this.#instance?.worker.isLeader() === false) this.#parts.troubles.clear(FAILING_JOB, this.name);
   }
 
   /** Calls a hook that the service must not miss, so it is made again if the hook fails. */
@@ -200,12 +189,10 @@ export class SupervisedService {
   status(isHolding = false): ServiceStatus | undefined {
     const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
     if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
-    const [fault, refusal] = [this.#recentFault, this.#refusal];
-    const found: ServiceFinding[] = [];
-    if (fault !== null) found.push({ ...FAILED_SERVICE, what: `the service ${this.name} fails`, detail: fault });
-    if (isHolding && refusal !== null && this.#parts.clock.now() - refusal.since >= HELD_MILLIS)
-      found.push({ ...HELD_WRITES, what: `the service ${this.name} admits no commands`, detail: shown(refusal.why) });
-    return found.length === 0 ? own : { ...own, findings: [...(own?.findings ?? []), ...found] };
+    const refusal = this.#refusal;
+    if (!isHolding || refusal === null || this.#parts.clock.now() - refusal.since < HELD_MILLIS) return own;
+    const held = { ...HELD_WRITES, what: `the service ${this.name} admits no commands`, detail: shown(refusal.why) };
+    return { ...own, findings: [...(own?.findings ?? []), held] };
   }
 
   metrics(): readonly ServiceMetric[] {
@@ -224,20 +211,22 @@ export class SupervisedService {
     return this.#end();
   }
 
-  /** Only the first of a series of faults is logged. */
   #noteFault(hook: string, error: unknown): string {
-    const text = shown(`${hook}: ${messageOf(error)}`);
-    if (this.#recentFault === null) this.#parts.log.error({ service: this.name, error: text }, 'a service has failed');
-    this.#fault = { text, at: this.#parts.clock.now() };
+    const text = `${hook}: ${shown(error)}`;
+    this.#reportTrouble(FAILED_SERVICE, 'fails', text);
     return text;
   }
 
-  get #recentFault(): string | null {
-    const fault = this.#fault;
-    return fault !== null && this.#parts.clock.now() < fault.at + FAULT_SHOWN_MILLIS ? fault.text : null;
+  #reportTrouble(kind: TroubleKind, what: string, cause: unknown): void {
+    this.#parts.troubles.report(kind, `the service ${this.name} ${what}`, {
+      key: this.name,
+      cause,
+      forMillis: RECURRING_MILLIS,
+    });
   }
 
   #make(factory: ServiceFactory): void {
+    this.#fault = null;
     const ending = new AbortController();
     const context = this.#parts.contextOf(ending.signal, this.name);
     const alarm = new Alarm(this.#parts.alarmClock, context, () => this.#wake());
@@ -255,7 +244,7 @@ export class SupervisedService {
 
   #restart(hook: string, error: unknown): void {
     if (this.#isStopped) return;
-    this.#noteFault(hook, error);
+    this.#fault = this.#noteFault(hook, error);
     void this.#end();
     this.#cancelRestart ??= this.#parts.clock.setTimer(RESTART_MILLIS, () => {
       this.#cancelRestart = null;
@@ -277,9 +266,9 @@ export class SupervisedService {
   }
 
   async #windDown(hook: 'flush' | 'stop', hooks: Service | null): Promise<void> {
-    // An earlier fault is the cause of this one.
+    const earlier = this.#fault; // it would be the cause of a further one
     await this.#within(STOP_MILLIS, () => hooks?.[hook]?.()).catch(
-      (error: unknown) => this.#recentFault ?? this.#noteFault(hook, error),
+      (error: unknown) => earlier ?? this.#noteFault(hook, error),
     );
   }
 
@@ -296,9 +285,13 @@ export class SupervisedService {
     const { hooks } = this;
     try {
       await hooks?.wake?.();
+      this.#parts.troubles.clear(FAILING_JOB, this.name);
       return true;
     } catch (error) {
-      if (isOwnFault(error) && hooks === this.hooks) this.#noteFault('wake', error);
+      if (hooks !== this.hooks) return false;
+      if (isOwnFault(error)) this.#noteFault('wake', error);
+      else if (this.#instance?.worker.isLeader() === true)
+        this.#reportTrouble(FAILING_JOB, 'cannot do what is due', error);
       return false;
     }
   }
@@ -329,7 +322,10 @@ export class SupervisedService {
   }
 
   #readFailure(cause: unknown): ScriptoriumError {
-    if (isScriptoriumError(cause) && cause.name === 'ScriptoriumError') return cause;
+    if (isScriptoriumError(cause) && cause.name === 'ScriptoriumError') {
+      if (READ_FAULTS.includes(cause.code)) this.#reportTrouble(FAILED_READ, 'could not read stored data', cause);
+      return cause;
+    }
     const message = `the service ${this.name} has failed in ${this.#noteFault('read', cause)}; correct the service`;
     return new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
   }
@@ -414,12 +410,7 @@ function atOnce<Result>(result: Result): Result {
   throw new TypeError('it must return at once, not a promise');
 }
 
-const shown = (text: string): string => text.slice(0, MAX_FAULT_CHARACTERS).replaceAll(/\p{Cc}/gu, ' ');
-
 const isOwnFault = (error: unknown): boolean => !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
-
-const messageOf = (error: unknown): string =>
-  typeof error === 'string' ? error : error instanceof Error ? error.message : inspect(error);
 
 const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `the answer has ${length} bytes, more than a frame holds; ask for less`);

@@ -34,6 +34,8 @@ export interface ProvenSnapshot extends Proof {
 }
 
 export class ObjectStore {
+  /** Called when the files of a dropped object cannot be deleted. */
+  onLeftOver: (error: unknown) => void = () => {};
   readonly files: BlobFiles;
   /** The objects whose label is damaged. */
   readonly unknown = new Set<ObjectId>();
@@ -139,7 +141,7 @@ export class ObjectStore {
     const remove = async (): Promise<void> => {
       if (!this.#objects.has(id)) await this.files.folder.remove(`${id}.label`).then(() => this.files.remove(id));
     };
-    this.#turn.run(1, remove).catch(() => {});
+    this.#turn.run(1, remove).catch((error: unknown) => this.onLeftOver(error));
   }
 
   /** Makes room: drops the snapshots that wait for their proof, unless they cover entries after `index`. */

@@ -9,9 +9,11 @@ import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.t
 import { checkCommands } from '../../../src/node/client/commands.ts';
 import type { ProposeOptions } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
+import { silentLogger, Troubles } from '../../../src/service.ts';
 import { madeUpWorker } from '../../harness/made-up-status.ts';
 
 export class OrderedLog {
+  readonly troubles = new Troubles(silentLogger);
   readonly #machine = createKeyValueStore();
   #index = 0;
   /** What the next calls fail with, before they take effect. */

@@ -402,10 +402,11 @@ test('N05 commands that wait, in a transaction or for the log, keep nothing aliv
 });
 
 test('N12 more connections than the cap are refused with an error', async () => {
-  const { server } = await start({ maxConnections: 2 });
+  const { server, log } = await start({ maxConnections: 2 });
   const clients = [await open(server), await open(server)];
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
   assert.equal(await untilEnd(await open(server), ''), '-ERR max number of clients reached\r\n');
+  assert.equal(log.troubles.list()[0]?.code, 'full-port');
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
 });
 

@@ -11,6 +11,7 @@ import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { MemoryPacks } from './memory-packs.ts';
@@ -67,7 +68,10 @@ export class LocalLogs {
       logger: silentLogger,
       signal: new AbortController().signal,
     };
-    return new LogServer(host as LogHost, { ...systemClock, wallMillis: () => this.now });
+    return new LogServer({ ...host, troubles: new Troubles(silentLogger) } as LogHost, {
+      ...systemClock,
+      wallMillis: () => this.now,
+    });
   }
 
   apply(command: Uint8Array, body?: Uint8Array): Uint8Array {

@@ -1,9 +1,11 @@
 /** The summary of the named logs: that it comes true, and what it costs. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SLICE_LOGS } from '../../../src/apps/logs/format/queries.ts';
 import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
+import { silentLogger, Troubles } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { LocalLogs } from './local-logs.ts';
 
@@ -15,7 +17,7 @@ function watched(local: LocalLogs) {
     if (machine.isDown) throw new Error('down');
     return await local.ask(query);
   };
-  const summary = new LogSummary(ask, [], clock);
+  const summary = new LogSummary(ask, [], new Troubles(silentLogger), clock);
   const refresh = async (): Promise<void> => {
     clock.advance(clock.pending[0] ?? 0);
     await turn();

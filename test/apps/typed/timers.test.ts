@@ -9,6 +9,7 @@ import { timersService } from '../../../src/apps/typed/server/services.ts';
 import { MAX_FIRED_PER_ENTRY, TimerTable } from '../../../src/apps/typed/timers/table.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { MemoryUse } from '../../../src/core/types.ts';
 import { defineMachine } from '../../../src/machine.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
@@ -163,7 +164,7 @@ function leader() {
   const job = new SupervisedService('timers', timersService, {
     clock,
     alarmClock: clock,
-    log: silentLogger,
+    troubles: new Troubles(silentLogger),
     requestReport() {},
     contextOf: () => worker as WorkerContext,
   });

@@ -126,7 +126,7 @@ test('no false alarm under load, and no checks without writes', NEEDS_REDIS, () 
     await compared(2);
     isOver = true;
     await load;
-    assert.doesNotMatch(cluster.output(), /differs from|cannot be compared|periodic check failed/);
+    assert.doesNotMatch(cluster.output(), /differs from|cannot be compared|failing-job/);
 
     await client.call('FLUSHALL');
     let quiet = { index: -1, since: 0 };

@@ -165,7 +165,7 @@ for (const choice of ['uws', 'ws'] as const) {
       const all = [scribe, first, second];
       await Promise.all(all.map((each) => each.until(() => each.count('up') === 2)));
       for (const { logged } of all)
-        assert.match(logged.join(), new RegExp(`^two workers run under one id .*"w".*${firstAt}`));
+        assert.match(logged.join(), new RegExp(`^two workers run under one id: w at .*${firstAt}`));
     });
 
     it('the newest link of a peer takes the place of the older one, without a linkDown between', async () => {

@@ -521,20 +521,18 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
   });
 
   test('show in the status while their bodies cannot be kept, which is tried again', async (context) => {
-    const { contacts, nodes, shows, startWorker, pathOf } = await startScribes(context, 1);
+    const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
     const bodies = { packBytes: 2 ** 20, packMillis: 60_000 };
     const client = await startWorker(() => ({ bodies, livePacks: async () => NO_CATALOG }));
     await client.ready({ deadlineMillis: 60_000 });
     await client.propose(Buffer.from('x'), { body: SMALL });
+    const trouble = () => nodes[0]!.status().troubles?.find(({ code }) => code === 'failing-compaction');
     const obstacle = pathOf('s0/blobs/0000000000000001.index');
     mkdirSync(obstacle, { recursive: true });
     await assert.rejects(takeSnapshot(contacts), /keep the bodies/);
-    assert.match(
-      await until('the error', () => nodes[0]!.status().packs.compactionError ?? undefined),
-      /is a directory/,
-    );
+    assert.match(await until('the error', () => trouble()?.detail), /is a directory/);
     rmSync(obstacle, { recursive: true });
-    await shows({ compactionError: null });
+    await until('its end', () => trouble() === undefined || undefined);
     assert.ok(readFileSync(obstacle).length > 0);
   });
 

@@ -13,21 +13,26 @@ const MIB = 1024 * 1024;
 async function leaderWithOneSeat(context: TestContext, options: SeatsOptions) {
   const stored: boolean[] = [];
   const info = (fields: object): void => void ('isRebuilt' in fields && stored.push(fields.isRebuilt === true));
+  const warnings: string[] = [];
+  const warn = (_: object, message: string): void => void warnings.push(message);
   const { startWorker } = await seatCluster(context);
-  const worker = await startWorker(options, { logger: { ...silentLogger, info }, snapshotLogBytes: MIB });
+  const worker = await startWorker(options, { logger: { ...silentLogger, info, warn }, snapshotLogBytes: MIB });
   await worker.takeSnapshot();
   await sell(worker, '1A');
   const noSeat = Buffer.alloc(MIB / 2);
   const loadUntil = async (isDone: () => boolean): Promise<void> => {
     while (!isDone()) await worker.propose(noSeat, { deadlineMillis: 600_000 });
   };
-  return { worker, stored, startWorker, loadUntil };
+  return { worker, stored, warnings, startWorker, loadUntil };
 }
 
 describe('the snapshot of a small state under a heavy load', () => {
   it('is taken without rebuilding, and restores the state', async (context) => {
-    const { worker, stored, startWorker, loadUntil } = await leaderWithOneSeat(context, {});
+    const { worker, stored, warnings, startWorker, loadUntil } = await leaderWithOneSeat(context, {
+      refusesEmptyQuery: true,
+    });
     await loadUntil(() => stored.includes(false));
+    assert.doesNotMatch(warnings.join(), /threw/);
     await worker.stop();
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });

@@ -1,7 +1,9 @@
 /** A leader that asks other workers for their digests. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { Peers } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import { StateComparison } from '../../../src/node/worker/health/state-comparison.ts';
@@ -14,6 +16,7 @@ test('a status that makes no sense is logged, and the leader asks again', async 
   context.after(() => peers.close());
   let index = 0;
   const comparison = new StateComparison({
+    troubles: new Troubles(silentLogger),
     peers,
     workerId: 'w1',
     log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },

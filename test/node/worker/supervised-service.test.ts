@@ -1,7 +1,9 @@
 /** Services that throw, reject or hang, and the commands that services hold back, in virtual time. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
@@ -21,13 +23,14 @@ const hangs = (): Promise<never> => new Promise(() => {});
 
 function supervise(factory: (worker: WorkerContext) => unknown) {
   const clock = new ManualClock();
+  const troubles = new Troubles(silentLogger, clock);
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
   const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as WorkerContext;
   const service: SupervisedService = new SupervisedService('own', factory as ServiceFactory, {
     clock,
     alarmClock: clock,
-    log: silentLogger,
+    troubles,
     contextOf,
     requestReport: () => service.applied(undefined),
   });
@@ -38,7 +41,10 @@ function supervise(factory: (worker: WorkerContext) => unknown) {
     await turn();
   };
   const read = async () => await service.read(BYTE, { timeoutMillis: 1000 });
-  const fault = (): string => service.status()?.findings?.find(({ code }) => code === 'failed-service')?.detail ?? '';
+  const fault = (wanted = 'failed-service'): string => {
+    service.status();
+    return troubles.list().find(({ code }) => code === wanted)?.detail ?? '';
+  };
   return { service, world, pass, read, fault };
 }
 
@@ -93,6 +99,23 @@ test('a refusal, or an answer beyond a frame, is no fault of the service', async
   }
 });
 
+test('data that a read finds damaged shows, and so does due work that the cluster refuses, until it is done', async () => {
+  let isFull = true;
+  const { read, pass, fault } = supervise(({ wakeAt }) => {
+    wakeAt(0);
+    return {
+      read: () => Promise.reject(new ScriptoriumError('CORRUPT', 'pack 7')),
+      wake: async () => isFull && Promise.reject(new ScriptoriumError('NO_SPACE', 'full')),
+    };
+  });
+  await assert.rejects(read(), { code: 'CORRUPT' });
+  await pass(1);
+  assert.deepEqual([fault('failed-read'), fault('failing-job'), fault()], ['pack 7', 'full', '']);
+  isFull = false;
+  await pass(250);
+  assert.equal(fault('failing-job'), '');
+});
+
 test('only a leader is woken: once if that succeeds, again if it fails, and never twice at a time', async () => {
   for (const [wake, expected, shown] of [
     [async () => {}, 1, ''],
@@ -127,7 +150,7 @@ test('a status or metrics that would break their readers are left out', () => {
   for (const fails of [throws, rejects, ...shapes.map((shape) => () => shape)])
     for (const hook of ['status', 'metrics']) {
       const { service, fault } = supervise(() => ({ [hook]: fails }));
-      assert.deepEqual([service.metrics(), Object.keys(service.status() ?? {})], [[], ['findings']]);
+      assert.deepEqual([service.metrics(), Object.keys(service.status() ?? {})], [[], []]);
       assert.match(fault(), new RegExp(`^${hook}: `));
     }
 });

@@ -3,20 +3,22 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { logsStatus } from '../../../src/apps/logs/server/status.ts';
-import { differenceFinding } from '../../../src/apps/redis/status.ts';
+import { ACCEPTED_DIFFERENCE, differenceFinding } from '../../../src/apps/redis/status.ts';
+import { ENDING_HTTP_CERTIFICATE, FAILED_REQUEST } from '../../../src/apps/streams/http/port.ts';
 import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
+import { FAILED_SERVICE, SERVER_TROUBLES } from '../../../src/base/troubles/kinds.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
 import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
-import { FAILED_SERVICE, HELD_WRITES } from '../../../src/node/worker/supervised-service.ts';
 import { type ArchiveProgress, archiveStatus } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
 import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
+import { lastingOf } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
@@ -125,7 +127,6 @@ const packs = (changes: object) => ({
     damaged: 0,
     repaired: 0,
     isFull: false,
-    compactionError: null,
     lastError: null,
     ...changes,
   },
@@ -147,7 +148,7 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a scribe that lacks only the newest entries': {
     w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
   },
-  'a scribe of a version that does not tell of its compaction': { b: packs({ compactionError: undefined }) },
+  'troubles that are malformed': { b: { troubles: [null, { code: 1 }] as never }, w2: { troubles: 7 as never } },
   'a snapshot that is just being made': { w1: bounded, scribes: logsOf(12, 12, 12) },
   'one long log among short ones': { w1: bounded, scribes: logsOf(1, 90, 1) },
   'the failed snapshot of a former leader': { w2: { snapshots: { lastError: 'X', failures: 1, logBytes: 1 } } },
@@ -164,16 +165,18 @@ const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMi
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({
   w1: running(archiveStatus({ ...ARCHIVE, progress: { ...PROGRESS, ...more } })),
 });
+const GROUP = { log: 'l', name: 'g', floor: 0, lag: 1, pending: 1, trimmed: 0, refused: 0, deadLetters: 1 };
+const consuming = (more: object): Planted => ({
+  w1: running(logsStatus({ ...LOGS, groups: { count: 1, lagging: [{ ...GROUP, ...more }] } })),
+});
 const SOUND_SERVICES = {
   logs: logsStatus(LOGS),
   timers: timersStatus(TIMERS),
   archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
 };
-const OF_SERVICES = [
-  FAILED_SERVICE,
-  HELD_WRITES,
-  ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!),
-];
+/** What is reported to a server's list, and needs no rule. */
+const REPORTED = [...SERVER_TROUBLES, ACCEPTED_DIFFERENCE, ENDING_HTTP_CERTIFICATE, FAILED_REQUEST];
+const OF_SERVICES = [...REPORTED, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
 const ALL_FINDINGS = {
   ...FINDINGS,
   ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
@@ -401,13 +404,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'the cluster',
     /a timer is late by 12/,
   ],
-  [
-    'held writes',
-    { w1: running({ findings: [{ ...HELD_WRITES, what: 'mail' }] }) },
-    'held-writes',
-    'worker w1',
-    /mail/,
-  ],
   ['a service that fails', { w2: running({ findings: [FAILING] }) }, 'failed-service', 'worker w2', /mail/],
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
   ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
@@ -455,7 +451,33 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /bundle ababab/,
   ],
   ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
-  ['a failing compaction', { b: packs({ compactionError: 'EIO' }) }, 'failing-compaction', 'scribe b', /cannot keep/],
+  ...REPORTED.map(
+    (kind) =>
+      [
+        `the trouble ${kind.code}`,
+        { b: { troubles: [{ ...kind, what: 'it' }] } },
+        kind.code,
+        kind.scope === 'cluster' ? 'the cluster' : 'scribe b',
+        /it/,
+      ] as const,
+  ),
+  [
+    'failed timers',
+    { w1: running(timersStatus({ ...TIMERS, unresolved: 2 })) },
+    'failed-timers',
+    'the cluster',
+    /2 timers/,
+  ],
+  ['a stopped group', consuming({ trimmed: 1 }), 'stopped-group', 'the cluster', /1 consumer group$/],
+  ['refused dead letters', consuming({ refused: 1 }), 'refused-dead-letters', 'the cluster', /1 consumer group$/],
+  ['a full follower', { w2: { memory: { share: 0.9, limitBytes: 2 ** 30 } } }, 'full-standby', 'worker w2', /90 %/],
+  [
+    'a refused certificate',
+    { brokenLinks: [{ from: 'w2', address: 'b:1', why: 'BAD_CERTIFICATE: withdrawn' }] },
+    'refused-certificate',
+    'w2 → scribe b',
+    /withdrawn/,
+  ],
   ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
   ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [
@@ -505,6 +527,20 @@ describe('the judge', () => {
     for (const planted of [silentB(null), lagging, { b: { state: 'joining' } }, { b: { noSpace: true } }] as const)
       assert.equal(healthWith(planted), 'bad');
     assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
+  });
+
+  test('lets `check` keep sight of a trouble that gets worse, or comes and goes, and pass over a restart', () => {
+    const lasting = (...polls: readonly Planted[]) =>
+      lastingOf(polls.map((planted) => judge(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
+    const failing = (lagMillis: number) => archiving({ lastError: 'gone', lagMillis });
+    assert.deepEqual(lasting(failing(9000), failing(11_000)), ['failing-archive']);
+    const [low, full] = [{ b: { freeBytes: 1 } }, { b: { noSpace: true, shortage: 'NO_SPACE' } }] as const;
+    assert.deepEqual([lasting(low, full), lasting(low, full, full)], ['polls again', ['full-disk']]);
+    assert.deepEqual([lasting(low, {}, low), lasting(low, full, low, full)], [['little-space'], ['full-disk']]);
+    assert.deepEqual(
+      [lasting({}), lasting({}, silentB(null)), lasting(silentB(null), {}, {})],
+      ['polls again', [], []],
+    );
   });
 
   test('does not hear a former leader about the cluster', () => {

@@ -72,7 +72,11 @@ export class LogServer implements Service {
     this.#packer = new Packer(host);
     this.#evictor = new Evictor(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
-    this.#summary = new LogSummary(host.readApplied, [groupSummary(host.readApplied), () => storageFigures(host)]);
+    this.#summary = new LogSummary(
+      host.readApplied,
+      [groupSummary(host.readApplied), () => storageFigures(host)],
+      host.troubles,
+    );
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
     this.#notifier = new ChangeNotifier(host, this.#waiters);
   }
@@ -80,7 +84,7 @@ export class LogServer implements Service {
   status(): ServiceStatus {
     const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
     const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
-    return logsStatus({ ...this.#summary.status, ...(packingError !== '' && { packingError }) });
+    return logsStatus({ ...this.#summary.status, ...(packingError !== '' && { packingError }) }, this.#host.isLeader());
   }
 
   metrics(): readonly ServiceMetric[] {

@@ -7,6 +7,7 @@ import {
   formatCounted,
   gauge,
   type MetricSample,
+  type ServiceFinding,
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,
@@ -56,7 +57,35 @@ export interface LogsStatus {
 export const logsFigures = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
   figuresOf(status, 'logs');
 
-export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
+/** Names are users' data, so they are in `detail`. */
+function groupsWith(figure: 'trimmed' | 'refused', what: string, groups: readonly GroupFigures[]) {
+  const found = groups.filter((group) => group[figure] > 0);
+  if (found.length === 0) return { what: null };
+  const names = found.map(({ name, log }) => `${shortened(name)} of ${shortened(log)}`);
+  return { what: `${what} ${formatCounted(found.length, 'consumer group')}`, detail: names.join(', ') };
+}
+
+const checkGroups = (groups: readonly GroupFigures[] = []): readonly ServiceFinding[] => [
+  {
+    code: 'stopped-group',
+    severity: 'warning',
+    scope: 'cluster',
+    ...groupsWith('trimmed', 'records that were trimmed unread have stopped', groups),
+    costs: 'its consumers get no records',
+    remedy: 'call `skipTrimmed` to go on without those records, or delete the group',
+  },
+  {
+    code: 'refused-dead-letters',
+    severity: 'warning',
+    scope: 'cluster',
+    ...groupsWith('refused', 'a dead-letter log refuses the records of', groups),
+    costs: 'these records stay pending',
+    remedy: 'give the group a dead-letter log that is neither closed nor acquired by a writer',
+  },
+];
+
+/** All workers have the same groups, so only the one that `leads` reports their troubles. */
+export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
   figures: logs,
   findings: [
     {
@@ -68,6 +97,7 @@ export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
       costs: 'appends to named logs may be refused, and dropped records keep their space',
       remedy: 'mend what the error names; the leader tries again by itself',
     },
+    ...checkGroups(leads ? logs.groups?.lagging : []),
   ],
   lines: [describeLogs(logs), ...describeGroups(logs)],
   tiles: [logsTile(logs)],

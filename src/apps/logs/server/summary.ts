@@ -3,7 +3,7 @@
  * changed, and the next slice of all. It stops when it has seen every log since the last change.
  */
 
-import { type Clock, idleClock } from '../../../service.ts';
+import { type Clock, FAILING_JOB, idleClock, type Troubles } from '../../../service.ts';
 import { GROUP_QUERY, LAGGING } from '../format/groups.ts';
 import {
   decodeCatalog,
@@ -28,6 +28,7 @@ export class LogSummary {
   #status: LogsStatus = { count: 0, bytes: 0, largest: [], busiest: [] };
   readonly #ask: Ask;
   readonly #parts: readonly SummaryPart[];
+  readonly #troubles: Troubles;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   /** Every `stride`th list of changed logs since the last refresh. */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
@@ -40,9 +41,15 @@ export class LogSummary {
   #cancel: (() => void) | null = null;
   #isStopped = false;
 
-  constructor(ask: Ask, parts: readonly SummaryPart[], clock: Pick<Clock, 'now' | 'setTimer'> = idleClock) {
+  constructor(
+    ask: Ask,
+    parts: readonly SummaryPart[],
+    troubles: Troubles,
+    clock: Pick<Clock, 'now' | 'setTimer'> = idleClock,
+  ) {
     this.#ask = ask;
     this.#parts = parts;
+    this.#troubles = troubles;
     this.#clock = clock;
     this.#schedule(0);
   }
@@ -70,8 +77,8 @@ export class LogSummary {
   #schedule(millis: number): void {
     if (this.#isStopped) return;
     this.#cancel = this.#clock.setTimer(millis, async () => {
-      // A state machine that does not answer shows in the status by itself.
-      const hasFailed = await this.#refresh().then(
+      const refreshed = this.#troubles.attempt(FAILING_JOB, 'it cannot measure the named logs', () => this.#refresh());
+      const hasFailed = await refreshed.then(
         () => false,
         () => true,
       );

@@ -4,8 +4,10 @@
  * worker starts again from it. See docs/decisions/0040-redis-engine.md.
  */
 import {
+  FAILING_JOB,
   type Index,
-  PeriodicTask,
+  type PeriodicTask,
+  periodicJob,
   type Service,
   type ServiceMetric,
   type ServiceStatus,
@@ -14,13 +16,21 @@ import {
   type WorkerStatus,
 } from '../../../service.ts';
 import type { RedisHost } from '../host.ts';
-import { type ComparisonCounts, comparisonMetrics, differenceFinding, redisIn } from '../status.ts';
+import {
+  ACCEPTED_DIFFERENCE,
+  type ComparisonCounts,
+  comparisonMetrics,
+  differenceFinding,
+  redisIn,
+  SHOWN_MILLIS,
+} from '../status.ts';
 
 const POLL_MILLIS = 1000;
 /** A leader that differs tries so often to pass the lead on. The others may need a moment to link to it. */
 const TRANSFER_ATTEMPTS = 3;
 /** Snapshots for repairing take at most this part of the time, should differences come again and again. */
 const REPAIR_SHARE = 1 / 10;
+const NOT_COMPARED = 'the engines cannot be compared';
 
 const differsAt = (status: WorkerStatus): Index => redisIn(status)?.contents?.difference?.index ?? 0;
 
@@ -42,7 +52,7 @@ export class Comparison implements Service {
     this.#worker = worker;
     this.#host = host;
     this.#counts = counts;
-    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), this.#warn);
+    this.#polls = periodicJob(worker.troubles, 'it cannot keep the engines equal', POLL_MILLIS, () => this.#poll());
   }
 
   status(): ServiceStatus {
@@ -57,15 +67,13 @@ export class Comparison implements Service {
     this.#polls.stop();
   }
 
-  readonly #warn = (error: unknown): void =>
-    this.#worker.logger.warn({ error: String(error) }, 'a periodic check failed');
-
   async #poll(): Promise<void> {
     const others = (await this.#worker.followers()).map(({ status }) => status);
     const { difference } = this.#host.contents;
     const leads = this.#worker.isLeader();
     if (difference !== null && !this.#isCounted) this.#counts.differences += 1;
     this.#isCounted = difference !== null;
+    if (others.length === 0) this.#worker.troubles.clear(FAILING_JOB, NOT_COMPARED);
     if (difference === null || !leads) this.#transfers = 0;
     if (difference !== null)
       await (leads
@@ -88,10 +96,16 @@ export class Comparison implements Service {
     if (comparing === null) return;
     this.#comparingIn = term;
     this.#compared = states;
-    void comparing
-      .then(() => {
-        this.#counts.comparisons += 1;
-      }, this.#warn)
+    void this.#worker.troubles
+      .attempt(FAILING_JOB, NOT_COMPARED, () => comparing)
+      .then(
+        () => {
+          this.#counts.comparisons += 1;
+        },
+        () => {
+          this.#compared = ''; // so it is tried again
+        },
+      )
       .finally(() => {
         if (this.#comparingIn === term) this.#comparingIn = null;
       });
@@ -113,9 +127,10 @@ export class Comparison implements Service {
     const right = others.find((other) => redisIn(other)?.contents?.difference === null);
     if (right !== undefined && (await this.#worker.transferLeadership(right.incarnation))) return;
     if (++this.#transfers < TRANSFER_ATTEMPTS || !this.#worker.isLeader()) return;
-    this.#worker.logger.error(
-      {},
+    this.#worker.troubles.report(
+      ACCEPTED_DIFFERENCE,
       "this engine differs from the last leader's, and no other can lead; its state counts now",
+      { forMillis: SHOWN_MILLIS },
     );
     this.#host.acceptDifference();
   }

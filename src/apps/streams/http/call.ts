@@ -1,5 +1,4 @@
 /** One request from its head to the end of its response: collects the body within the bounds, and keeps the accounts. */
-import type { Logger } from '../../../service.ts';
 import { type Caller, NOBODY } from './access.ts';
 import { type Admitted, busy, Refusal, tooLarge } from './admission.ts';
 import type { Exchange, Handler, ResponseHeaders } from './exchange.ts';
@@ -12,10 +11,11 @@ export interface CallHost {
   readonly scheme: Exchange['scheme'];
   readonly limits: HttpLimits;
   readonly handler: Handler;
-  readonly log: Logger;
   readonly isStopping: boolean;
   bufferedBytes: number;
   answered(status: number): void;
+  /** The handler has thrown. */
+  failed(why: string): void;
   ended(call: Call): void;
 }
 
@@ -203,7 +203,7 @@ export class Call implements Exchange, RequestEvents {
     try {
       await this.#host.handler.handle(this);
     } catch (error) {
-      this.#host.log.error({ method: this.method, path: this.path, error: String(error) }, 'an HTTP request failed');
+      this.#host.failed(`${this.method} ${this.path}: ${String(error)}`);
       if (this.#state === 'streaming') this.abort();
       else this.#send(FAILED);
     }

@@ -12,11 +12,21 @@ import {
   type Security,
   type TransportChoice,
 } from '../../../hosting.ts';
-import { counter, gauge, type Logger, ScriptoriumError, type ServiceMetric } from '../../../service.ts';
+import {
+  counter,
+  FULL_PORT,
+  gauge,
+  ScriptoriumError,
+  type ServiceMetric,
+  systemClock,
+  type TroubleKind,
+  type Troubles,
+  UNUSABLE_FILE,
+} from '../../../service.ts';
 import { admit, busy, Refusal, type Rules } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
 import type { Handler } from './exchange.ts';
-import { type Followed, follow } from './followed.ts';
+import { type Followed, follow, type Reporting } from './followed.ts';
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts';
 import type { HttpListener, ListenerOptions, RequestHead, Responder } from './listener.ts';
 import { listenWithNode } from './node-http.ts';
@@ -31,6 +41,25 @@ export interface HttpPortOptions extends ProtectionOptions {
   readonly limits?: Partial<HttpLimits>;
 }
 
+export const FAILED_REQUEST: TroubleKind = {
+  code: 'failed-request',
+  severity: 'warning',
+  costs: 'its client has got the status 500, or lost its stream',
+  remedy: 'report it as a bug, with the error',
+};
+
+export const ENDING_HTTP_CERTIFICATE: TroubleKind = {
+  code: 'ending-http-certificate',
+  severity: 'warning',
+  costs: 'when it has ended, HTTP clients cannot connect',
+  remedy: 'put a new one into the directory of --http-certificate',
+};
+
+/** Issuers renew a certificate long before only this share of its validity is left. */
+const ENDING_SHARE = 1 / 10;
+/** For how long `check` shows what has happened to a request. */
+const SHOWN_MILLIS = 60_000;
+
 const TOO_MANY_READERS = busy('too many readers wait here');
 
 const isLive = ({ method, query }: RequestHead): boolean => method === 'GET' && new URLSearchParams(query).has('live');
@@ -39,9 +68,10 @@ export class HttpPort implements CallHost {
   readonly scheme: 'http' | 'https';
   readonly limits: HttpLimits;
   readonly handler: Handler;
-  readonly log: Logger;
   isStopping = false;
   bufferedBytes = 0;
+  readonly #troubles: Troubles;
+  readonly #ending: AbortController;
   readonly #host: string;
   readonly #protection: Protection;
   readonly #rules: Rules;
@@ -55,12 +85,18 @@ export class HttpPort implements CallHost {
   #onIdle: (() => void) | null = null;
   #closed: Promise<void> | null = null;
 
-  private constructor({ host, log, limits }: HttpPortOptions, protection: Protection, handler: Handler) {
+  private constructor(
+    { host, troubles, limits }: HttpPortOptions,
+    protection: Protection,
+    handler: Handler,
+    ending: AbortController,
+  ) {
     const wanted = { ...HTTP_LIMITS, ...limits };
     this.limits = { ...wanted, connections: descriptorBudget('protocol', wanted.connections) };
     this.scheme = protection.certificate === null ? 'http' : 'https';
     this.handler = handler;
-    this.log = log;
+    this.#troubles = troubles;
+    this.#ending = ending;
     this.#host = host;
     this.#protection = protection;
     this.#rules = { limits: this.limits, isLoopback: isLoopback(host), tokens: protection.tokens };
@@ -68,11 +104,13 @@ export class HttpPort implements CallHost {
   }
 
   /** Closes the handler when it closes, or fails to open. Rejects with PORT_IN_USE, BAD_OPTION or BAD_CERTIFICATE. */
-  static async open(options: HttpPortOptions, handler: Handler): Promise<HttpPort> {
+  static async open(given: HttpPortOptions, handler: Handler): Promise<HttpPort> {
+    const ending = new AbortController();
+    const options = { ...given, troubles: given.troubles.until(ending.signal) };
     let protection: Protection | undefined;
     try {
       protection = await openProtection(options);
-      const port = new HttpPort(options, protection, handler);
+      const port = new HttpPort(options, protection, handler, ending);
       await port.#listen(options);
       return port;
     } catch (error) {
@@ -95,7 +133,7 @@ export class HttpPort implements CallHost {
       requested: (head, responder) => this.#requested(head, responder),
     };
     this.#listener = await (uws === null ? listenWithNode(options, certificate) : listenWithUws(uws, options));
-    this.#ticker = setInterval(() => this.#dropSlow(), this.limits.tickMillis).unref();
+    this.#ticker = setInterval(() => this.#tick(), this.limits.tickMillis).unref();
   }
 
   /** `host:port` at which it listens. */
@@ -114,7 +152,7 @@ export class HttpPort implements CallHost {
       library: this.#listener.library,
       hasTls: certificate !== null,
       hasTokens: tokens !== null,
-      problem: tokens?.problem ?? certificate?.problem ?? null,
+      problem: this.#troubles.list(UNUSABLE_FILE)[0]?.detail ?? null,
       connections: this.#listener.connections,
       maxConnections: this.limits.connections,
       requests: this.#calls.size,
@@ -129,7 +167,10 @@ export class HttpPort implements CallHost {
   #requested(head: RequestHead, responder: Responder): Call {
     let verdict = admit(head, this.#rules);
     const waits = !(verdict instanceof Refusal) && isLive(head);
-    if (waits && this.#waiting.size >= this.limits.connections * this.limits.waitingShare) verdict = TOO_MANY_READERS;
+    if (waits && this.#waiting.size >= this.limits.connections * this.limits.waitingShare) {
+      verdict = TOO_MANY_READERS;
+      this.#reportFull('waiting readers');
+    }
     const call = new Call(head, verdict, responder, this);
     this.#calls.add(call);
     if (waits && call.isAdmitted) this.#waiting.add(call);
@@ -138,6 +179,10 @@ export class HttpPort implements CallHost {
 
   answered(status: number): void {
     this.#responses[status] = (this.#responses[status] ?? 0) + 1;
+  }
+
+  failed(cause: string): void {
+    this.#troubles.report(FAILED_REQUEST, 'an HTTP request failed', { cause, forMillis: SHOWN_MILLIS });
   }
 
   ended(call: Call): void {
@@ -150,6 +195,22 @@ export class HttpPort implements CallHost {
     let bytes = 0;
     for (const call of this.#calls) bytes += call.unsentBytes;
     return bytes;
+  }
+
+  #reportFull(key: string): void {
+    this.#troubles.report(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
+  }
+
+  #tick(): void {
+    this.#dropSlow();
+    if (this.#listener.connections >= this.limits.connections) this.#reportFull('connections');
+    const ending = this.#protection.certificate?.value.ending;
+    if (ending === undefined) return;
+    if (systemClock.wallMillis() < ending.fromMillis) this.#troubles.clear(ENDING_HTTP_CERTIFICATE, this.address);
+    else
+      this.#troubles.report(ENDING_HTTP_CERTIFICATE, `the certificate of its HTTP port ends on ${ending.date}`, {
+        key: this.address,
+      });
   }
 
   #dropSlow(): void {
@@ -180,6 +241,7 @@ export class HttpPort implements CallHost {
 
   async #close(): Promise<void> {
     this.isStopping = true;
+    this.#ending.abort();
     this.#listener.stopListening();
     this.handler.close();
     const late = setTimeout(() => {
@@ -194,7 +256,7 @@ export class HttpPort implements CallHost {
   }
 }
 
-interface ProtectionOptions {
+interface ProtectionOptions extends Reporting {
   readonly host: string;
   /** The worker's. */
   readonly security: Security;
@@ -202,12 +264,16 @@ interface ProtectionOptions {
   readonly tokens?: string | undefined;
   /** Directory with `tls.key` and `tls.crt`. Default: the worker's certificate off loopback, and no TLS on it. */
   readonly certificate?: string | undefined;
-  readonly log: Logger;
+}
+
+interface Certificate extends SecureContextOptions {
+  /** When it ends, and from when on that is a trouble. Absent for the worker's own, which is judged with the worker. */
+  readonly ending?: { readonly date: string; readonly fromMillis: number };
 }
 
 interface Protection {
   readonly tokens: Followed<Tokens> | null;
-  readonly certificate: Followed<SecureContextOptions> | null;
+  readonly certificate: Followed<Certificate> | null;
 }
 
 const refuse = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
@@ -225,21 +291,22 @@ function check({ host, security: { credentials, insecure }, tokens, certificate 
     );
 }
 
-function certificateIn(directory: string, log: Logger): Promise<Followed<SecureContextOptions>> {
+function certificateIn(directory: string, reporting: Reporting): Promise<Followed<Certificate>> {
   const paths = [join(directory, 'tls.key'), join(directory, 'tls.crt')] as const;
-  const read = async (): Promise<SecureContextOptions> => {
+  const read = async (): Promise<Certificate> => {
     try {
       const settings = { key: await readFile(paths[0]), cert: await readFile(paths[1]) };
-      if (!new X509Certificate(settings.cert).checkPrivateKey(createPrivateKey(settings.key)))
-        throw new Error('tls.key does not fit tls.crt');
+      const certificate = new X509Certificate(settings.cert);
+      if (!certificate.checkPrivateKey(createPrivateKey(settings.key))) throw new Error('tls.key does not fit tls.crt');
       createSecureContext(settings);
-      return settings;
+      const [start, end] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+      return { ...settings, ending: { date: certificate.validTo, fromMillis: end - ENDING_SHARE * (end - start) } };
     } catch (cause) {
       const message = `cannot use the certificate in ${directory}: ${(cause as Error).message}`;
       throw new ScriptoriumError('BAD_CERTIFICATE', message, { cause });
     }
   };
-  return follow(paths, read, log);
+  return follow('certificate', paths, read, reporting);
 }
 
 function certificateOfWorker({ credentials }: Security): Followed<SecureContextOptions> | null {
@@ -248,7 +315,6 @@ function certificateOfWorker({ credentials }: Security): Followed<SecureContextO
     get value() {
       return credentials.settings;
     },
-    problem: null,
     onChange: null,
     close: credentials.onChange(() => followed.onChange?.()),
   };
@@ -261,11 +327,13 @@ function certificateOfWorker({ credentials }: Security): Followed<SecureContextO
  */
 async function openProtection(options: ProtectionOptions): Promise<Protection> {
   check(options);
-  const { host, security, tokens: path, certificate: directory, log } = options;
+  const { host, security, tokens: path, certificate: directory } = options;
   const tokens =
-    path === undefined ? null : await follow([path], async () => new Tokens(await readTokenFile(path)), log);
+    path === undefined
+      ? null
+      : await follow('token file', [path], async () => new Tokens(await readTokenFile(path)), options);
   try {
-    if (directory !== undefined) return { tokens, certificate: await certificateIn(directory, log) };
+    if (directory !== undefined) return { tokens, certificate: await certificateIn(directory, options) };
     return { tokens, certificate: isLoopback(host) ? null : certificateOfWorker(security) };
   } catch (error) {
     tokens?.close();

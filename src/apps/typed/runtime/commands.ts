@@ -82,6 +82,15 @@ export class Commands {
     this.#parts.timers.skipped(entry.timestampMillis, (timer) => this.#noteFailure(timer, entry));
   }
 
+  /** The failed timers that are still in their log; all of them while that takes no records. */
+  get unresolvedTimers(): number {
+    const { timers, logs } = this.#parts;
+    if (timers.failed === 0) return 0;
+    const { id, isClosed, fence, records } = logs.at(FAILED_TIMERS);
+    const isRefusing = id === 0 ? !logs.admits(1) : isClosed || fence !== 0;
+    return isRefusing ? timers.failed : records.nextIndex - records.firstIndex;
+  }
+
   /** The error is left out: versions of Node.js word theirs differently, and all workers must have the same log. */
   #noteFailure({ command, id, dueMillis, input }: Timer, entry: EntryContext): void {
     const { events } = this.#parts;

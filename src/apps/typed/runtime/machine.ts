@@ -88,7 +88,8 @@ export class TypedMachine implements StateMachine {
   report(): Record<string, unknown> {
     const logs = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
-    return { logs, queries: logs !== null, timers: this.#parts.timers.figures };
+    const [{ figures }, unresolved] = [this.#parts.timers, this.#commands.unresolvedTimers];
+    return { logs, queries: logs !== null, timers: unresolved === 0 ? figures : { ...figures, unresolved } };
   }
 
   #answer(query: Uint8Array): CallOutcome[] {

@@ -68,7 +68,7 @@ export function timersService(worker: WorkerContext): Service {
       if (timers === undefined) return undefined;
       const { nextMillis } = timers;
       const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null });
+      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null }, worker.isLeader());
     },
   };
 }

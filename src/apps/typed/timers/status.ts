@@ -8,6 +8,8 @@ export interface TimerFigures {
   readonly nextMillis: number | null;
   /** How many have ever failed. The named log `failed-timers` has them. */
   readonly failed: number;
+  /** How many of them nobody has trimmed from that log yet; absent if none. */
+  readonly unresolved?: number;
   /** Command and error of the last failure; null if this worker has applied none since its snapshot. */
   readonly lastFailure: string | null;
 }
@@ -21,7 +23,8 @@ export interface TimersStatus extends TimerFigures {
 
 const LATE_MILLIS = 10_000;
 
-export const timersStatus = (timers: TimersStatus): ServiceStatus => ({
+/** All workers have the same timers, so only the one that `leads` reports those that have failed. */
+export const timersStatus = (timers: TimersStatus, leads = true): ServiceStatus => ({
   figures: timers,
   findings: [
     {
@@ -32,6 +35,16 @@ export const timersStatus = (timers: TimersStatus): ServiceStatus => ({
       detail: timers.firingError ?? undefined,
       costs: 'what timers should do has not happened yet; none is lost',
       remedy: 'mend what the error names; without one, more timers are due than the workers can run',
+    },
+    {
+      code: 'failed-timers',
+      severity: 'warning',
+      scope: 'cluster',
+      what: leads && timers.unresolved !== undefined ? `${formatCounted(timers.unresolved, 'timer')} failed` : null,
+      detail: timers.lastFailure ?? undefined,
+      costs: 'their work was not done, and one that sets itself again has ended',
+      remedy:
+        'see them with `log read failed-timers`, mend the cause, set them again, and empty that log with `log trim`',
     },
   ],
   lines: timers.pending + timers.failed === 0 ? [] : [describe(timers)],

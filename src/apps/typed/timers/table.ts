@@ -29,6 +29,10 @@ export class TimerTable {
   readonly #changes = new Map<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
+  get failed(): number {
+    return this.#failed;
+  }
+
   get figures(): TimerFigures {
     const nextMillis = this.#queue.first?.dueMillis ?? null;
     return { pending: this.#queue.size, nextMillis, failed: this.#failed, lastFailure: this.#lastFailure };

@@ -6,7 +6,8 @@ import type { RespServer } from '../../../apps/kv/server.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
@@ -153,17 +154,16 @@ function followFile(
   path: string,
   node: WorkerNode,
   known: { readonly clusterId: string; readonly scribes: readonly string[] },
-  log: Logger,
 ): PeriodicTask {
   let { scribes } = known;
   const poll = async (): Promise<void> => {
     if (node.whyNotReady() === null) return;
-    const file = await readClusterFile(path).catch(() => null); // if the file is unreadable, keep the known addresses
-    if (file === null || file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
+    const file = await readClusterFile(path);
+    if (file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
     scribes = contactsOf(file);
     node.setScribeAddresses(scribes);
   };
-  return new PeriodicTask(READ_AGAIN_MILLIS, poll, warnIn(log));
+  return periodicJob(node.troubles, 'it cannot look for the scribes in its cluster file', READ_AGAIN_MILLIS, poll);
 }
 
 export const worker = defineCommand({
@@ -253,7 +253,7 @@ export const worker = defineCommand({
       logger: log,
     });
     const node = await orStop(starting, async () => await engine?.close());
-    const following = settings.cluster === undefined ? null : followFile(settings.cluster, node, known, log);
+    const following = settings.cluster === undefined ? null : followFile(settings.cluster, node, known);
     const companion = start.accompany(node);
     let redis: RespServer | null = null;
     let streams: StreamsServer | null = null;
@@ -282,6 +282,7 @@ export const worker = defineCommand({
           certificate: settings.httpCertificate,
           transport: settings.transport,
           service: node,
+          troubles: node.troubles,
           log,
         }),
         stop,

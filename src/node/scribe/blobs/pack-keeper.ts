@@ -3,6 +3,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
 import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
@@ -279,10 +280,14 @@ export class PackKeeper {
   }
 
   #prune(): void {
+    const [{ troubles }, key] = [this.#options, 'packs could not be deleted'];
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
       .then(() => this.#evict())
-      .catch((error: unknown) => this.#options.log.warn({ error: String(error) }, 'packs could not be deleted'));
+      .then(
+        () => troubles.clear(FAILING_JOB, key),
+        (cause: unknown) => troubles.report(FAILING_JOB, key, { key, cause }),
+      );
   }
 
   /**

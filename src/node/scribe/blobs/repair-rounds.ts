@@ -1,7 +1,9 @@
 /** Schedules the rounds in which a scribe fetches from its peers what it lacks: soon after a sign of need, and else ever more rarely. */
+
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
+import { FAILING_REPAIR } from '../../../base/troubles/kinds.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Piece } from '../../../wire/blob.ts';
 
 /** The peers may need a moment to make durable what this scribe has missed. */
@@ -18,20 +20,18 @@ const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 type Round = () => Promise<readonly unknown[]>;
 
 export class RepairRounds {
-  /** The first error of the last round. */
-  lastError: string | null = null;
   readonly #stopping = new AbortController();
   readonly signal: AbortSignal = this.#stopping.signal;
   readonly #round: Round;
-  readonly #warn: (error: string) => void;
+  readonly #troubles: Troubles;
   #pauseMillis = SOON_MILLIS;
   #retryAt = 0;
   #isRunning = false;
   #cancel = (): void => {};
 
-  constructor(log: Logger, round: Round) {
+  constructor(troubles: Troubles, round: Round) {
     this.#round = round;
-    this.#warn = (error) => log.warn({ error }, 'a blob could not be fetched or repaired; this is tried again');
+    this.#troubles = troubles.until(this.signal);
     this.#later();
   }
 
@@ -73,10 +73,11 @@ export class RepairRounds {
       const [error] = await this.#round().catch((failure: unknown) => [failure]);
       this.#isRunning = false;
       const now = systemClock.now();
-      const message = error === undefined ? null : error instanceof Error ? error.message : String(error);
-      if (message !== null) this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-      if (message !== null && this.lastError === null && !this.signal.aborted) this.#warn(message);
-      this.lastError = message;
+      if (error === undefined) this.#troubles.clear(FAILING_REPAIR);
+      else {
+        this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
+        this.#troubles.report(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
+      }
       this.#later();
     });
   }

@@ -6,6 +6,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
 import type { Troubles } from '../../../base/troubles/troubles.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
@@ -74,9 +75,9 @@ export class BlobRepair {
   #cancelScrub = (): void => {};
 
   constructor(store: RepairParts) {
-    const { access, log, peers, isJoining } = store.options;
+    const { access, troubles, peers, isJoining } = store.options;
     this.#store = store;
-    this.rounds = new RepairRounds(log, async () => {
+    this.rounds = new RepairRounds(troubles, async () => {
       const addresses = peers();
       if (addresses === null) return [];
       const mending = withPeers(access, addresses, this.rounds.signal, (links) => this.#mend(links));
@@ -237,12 +238,20 @@ export class BlobRepair {
     const first = systemClock.wallMillis() % Math.max(1, packs.length);
     const since = systemClock.now();
     const throttle = (bytes: number) => this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI);
+    const key = 'it cannot scrub its blobs';
+    let hasFailed = false;
+    const failed = (cause: unknown): void => {
+      // Damage is reported through `onDamage`, and a blob may be deleted at any time.
+      if (['CORRUPT', 'RANGE_GONE', 'CLOSED'].includes(codeOf(cause))) return;
+      hasFailed = true;
+      options.troubles.report(FAILING_JOB, key, { key, cause });
+    };
     for (const { id } of [...labels.all, ...packs.slice(first), ...packs.slice(0, first)]) {
-      // Damage is reported through `onDamage`.
-      await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(() => {});
+      await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(failed);
       if (this.rounds.signal.aborted) return;
     }
-    await files.folder.scrub(this.rounds.signal).catch(() => {}); // one copy will do until the next pass
+    await files.folder.scrub(this.rounds.signal).catch(failed);
+    if (!hasFailed) options.troubles.clear(FAILING_JOB, key);
     if (this.rounds.signal.aborted) return;
     const pause = Math.min(MAX_SCRUB_PAUSE_MILLIS, MIN_SCRUB_PAUSE_MILLIS + 100 * (systemClock.now() - since));
     this.#cancelScrub = systemClock.setTimer(pause, () => void this.#scrub());

@@ -1,7 +1,10 @@
 /** The blob store of a running scribe: puts its parts together, and compacts kept segments. */
+
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/troubles/kinds.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { IncompleteObject, ScribeStatus } from '../../../net/status/status.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
@@ -46,10 +49,9 @@ export class BlobStore {
   readonly repair: BlobRepair;
   readonly #compaction: PeriodicTask;
   #compacting: Promise<void> = Promise.resolve();
-  #compactionError: string | null = null;
 
   constructor(options: BlobStoreOptions) {
-    const { labels, journal, log } = options;
+    const { labels, journal, log, troubles } = options;
     const { files } = labels;
     const checkMember = (): void => {
       if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
@@ -70,7 +72,16 @@ export class BlobStore {
     });
     this.reads = new RangeReads(files, this.scanner);
     this.repair = new BlobRepair(this);
-    this.#compaction = new PeriodicTask(COMPACTION_MILLIS, () => (this.#compacting = this.#tidy()), warnIn(log));
+    this.#compaction = periodicJob(
+      troubles,
+      'it cannot tidy its segments',
+      COMPACTION_MILLIS,
+      () => (this.#compacting = this.#tidy()),
+    );
+    labels.onLeftOver = (cause) => {
+      const key = 'the files of an old snapshot or bundle stay until its next start';
+      troubles.report(FAILING_JOB, key, { key, cause, forMillis: NOTABLE_MILLIS });
+    };
     files.onDamage = (id, why) => {
       log.error({ id, why }, 'a blob is damaged on this disk; it is asked of the other scribes');
       options.damaged();
@@ -90,7 +101,8 @@ export class BlobStore {
 
   status(): Pick<ScribeStatus, 'objects' | 'packs'> {
     const { files, labels, repair } = this;
-    const [{ packs }, { lastError }] = [files, repair.rounds];
+    const { packs } = files;
+    const lastError = this.options.troubles.list(FAILING_REPAIR)[0]?.detail ?? null;
     const damaged = labels.all
       .filter((object) => !labels.isWhole(object))
       .map(({ id, snapshot }) => incomplete(id, snapshot));
@@ -113,7 +125,6 @@ export class BlobStore {
         damaged: packs.filter(({ id }) => files.find(id)!.isDamaged).length,
         repaired: repair.repaired.packs,
         isFull: this.packs.isFull,
-        compactionError: this.#compactionError,
         lastError,
       },
     };
@@ -135,12 +146,12 @@ export class BlobStore {
 
   /** Each step is tried even if the other fails, for which it may make room. */
   async #tidy(): Promise<void> {
-    const errors: string[] = [];
-    for (const step of [() => this.scanner.keepIfDue(), () => this.#compact()])
-      await step().catch((error: Error) => errors.push(error.message));
-    if (errors.length > 0 && this.#compactionError === null)
-      this.options.log.warn({ errors }, 'segments could not be kept or compacted; this is tried again');
-    this.#compactionError = errors[0] ?? null;
+    const { troubles } = this.options;
+    const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
+    for (const [verb, step] of Object.entries(steps))
+      await troubles
+        .attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have bodies`, step)
+        .catch(() => {});
   }
 
   /** Gives the packs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */

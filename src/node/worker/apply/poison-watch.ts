@@ -1,7 +1,8 @@
 /** The two ways past a poison entry: an operator has it skipped, or another worker's snapshot covers it. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import { scribeStatus } from '../../../net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -21,7 +22,9 @@ export class PoisonWatch {
 
   constructor(worker: RunningWorker) {
     this.#worker = worker;
-    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether an entry is skipped', POLL_MILLIS, () =>
+      this.#poll(),
+    );
   }
 
   stop(): void {

@@ -2,9 +2,12 @@
  * While this worker leads, sees that the log names the code before the first command, and deploys the code that all workers
  * were started with. It must never order code that has not taken over a copy of the state, unless an operator does.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { SwapStep } from '../../../wire/client-protocol.ts';
@@ -12,6 +15,7 @@ import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { RunningWorker } from '../running-worker.ts';
+import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
 import { proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
@@ -33,6 +37,7 @@ function notOrdered(cause: unknown): never {
 export class Deploys {
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
+  readonly #services: Pick<Services, 'indispensable'>;
   readonly #polls: PeriodicTask;
   #isNaming = false;
   #agreeing = 0;
@@ -46,10 +51,13 @@ export class Deploys {
   holdsWrites = false;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
-  constructor(worker: RunningWorker, snapshots: Snapshots) {
+  constructor(worker: RunningWorker, snapshots: Snapshots, services: Pick<Services, 'indispensable'>) {
+    this.#services = services;
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether code is to be deployed', POLL_MILLIS, () =>
+      this.#poll(),
+    );
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
       this.#stored = null;
     });
@@ -122,10 +130,12 @@ export class Deploys {
 
   /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
   async #keepStored(): Promise<void> {
-    const { host } = this.#worker;
-    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge || systemClock.now() < this.#storeAt) return;
+    const { host, troubles } = this.#worker;
+    const failure = 'it cannot store the running code on the scribes';
+    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge) return troubles.clear(FAILING_JOB, failure);
+    if (systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
-    await this.#store(host.code);
+    await troubles.attempt(FAILING_JOB, failure, () => this.#store(host.code)).catch(() => {});
   }
 
   #keyOf({ hash }: MachineCode): string {
@@ -150,7 +160,7 @@ export class Deploys {
   async #try(to: MachineCode): Promise<void> {
     const isLeader = this.#isInCharge;
     await this.#thread.library.programOf(to);
-    await tryCode(this.#worker, this.#snapshots, to);
+    await tryCode(this.#worker, this.#snapshots, to, this.#services.indispensable);
     if (!isLeader) return;
     await this.#prove(to);
     await this.#store(to);
@@ -167,7 +177,7 @@ export class Deploys {
     const { driver, adminCommands, host } = this.#worker;
     if (!this.#isInCharge) throw driver.notLeader();
     const from = { file: host.code.file, hash: host.code.hash };
-    await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
+    await withReplay(this.#worker, this.#snapshots, { from, to }, this.#services.indispensable, async (compare) => {
       await this.#store(to);
       try {
         await this.#holdWrites(compare);

@@ -8,6 +8,7 @@ import type { Index, MachineCode, Swap } from '../../../core/types.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import { runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from '../snapshots/catch-up.ts';
 import { NoCopy } from '../snapshots/copies.ts';
@@ -21,21 +22,24 @@ const SMALL_SNAPSHOT_BLOCKS = 1000;
 /** The limit where the old code has no snapshot to compare with: 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
 
-/** Many state machines answer it with a summary of their state. */
-const EMPTY_QUERY = new Uint8Array(0);
-
 /** The state passes over as a snapshot of the old code, so whatever that forgets would be lost. */
 export async function proveOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
   await snapshots.take().catch(blameOldCode(to));
 }
 
-/** Rejects unless `to` takes a copy of the state, restores its own snapshot of it, and survives the last commands. */
-export async function tryCode({ driver }: RunningWorker, snapshots: Snapshots, to: MachineCode): Promise<void> {
+/** Rejects unless `to` takes a copy of the state, requires `services`, restores its own snapshot of it, and survives the last commands. */
+export async function tryCode(
+  { driver }: RunningWorker,
+  snapshots: Snapshots,
+  to: MachineCode,
+  services: readonly string[],
+): Promise<void> {
   const attempt = (queries: readonly Uint8Array[]): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const before = await countBlocks(copy.blocks(), Number.POSITIVE_INFINITY);
       return await blameNewCode(to, async () => {
         await takeOver(copy, to);
+        checkRequires(copy, services);
         if (!(await restoreOwnSnapshot(copy, to, queries, MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS))) return false;
         await copy.rehearse(copy.lastCommands());
         return true;
@@ -77,6 +81,12 @@ export async function trialQueryOf({ library }: MachineHost, code: MachineCode):
   return (await runtimeOf(await library.programOf(code)))?.trialQuery;
 }
 
+function checkRequires({ host }: Shadow, services: readonly string[]): void {
+  const dropped = services.find((name) => !host.requiredServices.includes(name));
+  if (dropped !== undefined)
+    throw failed(`it does not require the service ${dropped}, whose packs would then be neither archived nor deleted`);
+}
+
 async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
   await host.replace(to, host.appliedIndex);
   const query = await trialQueryOf(host, to);
@@ -93,6 +103,7 @@ export async function withReplay(
   worker: RunningWorker,
   snapshots: Snapshots,
   { from, to }: Swap,
+  services: readonly string[],
   use: (compare: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
   const compare = async (copy: Shadow): Promise<Index> => {
@@ -107,6 +118,7 @@ export async function withReplay(
       await blameNewCode(to, async () => {
         if (!copy.host.canSnapshot) throw failed('it has no `snapshot` and `restore`');
         await restoreOwnSnapshot(copy, to, [], MAX_BLOCKS);
+        checkRequires(copy, services);
         await compare(copy);
       });
       await use(() => blameNewCode(to, () => compare(copy)));

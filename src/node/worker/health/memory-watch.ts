@@ -2,10 +2,13 @@
  * Reacts to memory pressure in a worker's state machine. Measures again once commands were applied, since they may
  * have removed data, and lets another worker lead if that one has more room.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
-import { PeriodicTask } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Incarnation } from '../../../core/types.ts';
 import type { Peers } from '../../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
@@ -22,6 +25,7 @@ const HEADROOM = 1 / 2;
 export interface MemoryWatchOptions {
   readonly peers: Peers;
   readonly log: Logger;
+  readonly troubles: Troubles;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
@@ -37,12 +41,7 @@ export class MemoryWatch {
 
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
-    // If the state machine has died, this watch ends with it.
-    this.#polls = new PeriodicTask(
-      POLL_MILLIS,
-      () => this.#poll(),
-      () => {},
-    );
+    this.#polls = periodicJob(options.troubles, 'it cannot watch its memory', POLL_MILLIS, () => this.#poll());
   }
 
   stop(): void {

@@ -2,8 +2,11 @@
  * While this worker leads, compares checkpoints of the state with the other workers, and names in the log those whose state
  * differs. Two workers cannot know which of them is right, so both go on until an operator decides.
  */
+
 import type { Logger } from '../../../base/log.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Incarnation, Index, StateDigest } from '../../../core/types.ts';
 import type { Peers } from '../../../net/rpc/peers.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
@@ -15,6 +18,7 @@ export interface StateComparisonOptions {
   readonly peers: Peers;
   readonly workerId: string;
   readonly log: Logger;
+  readonly troubles: Troubles;
   digests(): readonly StateDigest[];
   applied(): Index;
   /** Adds a checkpoint of the present state to `digests`. */
@@ -34,7 +38,9 @@ export class StateComparison {
 
   constructor(options: StateComparisonOptions) {
     this.#options = options;
-    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
+    this.#polls = periodicJob(options.troubles, 'it cannot compare the states of the workers', POLL_MILLIS, () =>
+      this.#poll(),
+    );
   }
 
   stop(): void {

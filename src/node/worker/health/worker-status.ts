@@ -37,7 +37,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...describeMachine(machine, current?.host),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
-    troubles: [...options.troubles.list(), ...troublesOf(services)],
+    troubles: [...options.troubles.list(), ...troublesOf(services), ...(access.security?.credentials?.troubles ?? [])],
     memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.host.isNamed === true ? current.host.digests : [],

@@ -1,6 +1,8 @@
 /** Tells `LeaderZone` how the other workers are, and transfers leadership when it says so. */
+
 import { systemClock } from '../../../base/clock.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import { isVoteQuorum } from '../../../core/quorum.ts';
 import { LeaderZone, type Successor } from '../../../core/worker/leader-zone.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
@@ -10,7 +12,7 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
 
-export function watchLeaderZone({ options, driver, peers, followers }: RunningWorker): PeriodicTask {
+export function watchLeaderZone({ options, driver, peers, followers, troubles }: RunningWorker): PeriodicTask {
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
   const successor = (it: WorkerStatus): Successor => ({
@@ -30,5 +32,5 @@ export function watchLeaderZone({ options, driver, peers, followers }: RunningWo
     log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
     await driver.transferLeadership(chosen);
   };
-  return new PeriodicTask(POLL_MILLIS, poll, warnIn(log));
+  return periodicJob(troubles, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
 }

@@ -2,8 +2,10 @@
  * Remembers the zone of each scribe, since a dead one no longer tells it. While this worker leads, it also tells
  * `Replacement` how scribes and spares are, and requests the changes that it decides on.
  */
+
 import { systemClock } from '../../../base/clock.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isVoter, membersOf } from '../../../core/quorum.ts';
@@ -39,12 +41,14 @@ export class ScribeWatch {
   #last: { readonly what: string; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker) {
-    const { spares = [], replaceAfterMillis = REPLACE_AFTER_MILLIS.default, log } = worker.options;
+    const { spares = [], replaceAfterMillis = REPLACE_AFTER_MILLIS.default } = worker.options;
     this.#worker = worker;
     this.#addresses = [...new Set(spares)];
     this.#afterMillis = replaceAfterMillis;
     this.#replacement = new Replacement(replaceAfterMillis);
-    this.#task = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(log));
+    this.#task = periodicJob(worker.troubles, 'it cannot watch the scribes and spares', POLL_MILLIS, () =>
+      this.#poll(),
+    );
   }
 
   get status(): Pick<WorkerStatus, 'scribeZones' | 'spares'> {

@@ -1,6 +1,8 @@
 /** Makes throw-away copies of a worker's state machine, and checks them against the state that serves. */
+
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/troubles/kinds.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -68,6 +70,11 @@ export class Copies {
     return this.withEmpty(async (copy) => {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
         this.worker.signal.throwIfAborted();
+        if (cause instanceof CopyDiffers && standIn === undefined)
+          this.worker.troubles.report(UNREPEATABLE_STATE, 'its log, applied again, does not give its state', {
+            cause,
+            forMillis: NOTABLE_MILLIS,
+          });
         throw new NoCopy(cause.message, { cause });
       });
       return await use(rebuilt);

@@ -15,8 +15,6 @@ const BETWEEN_ANSWERS_MILLIS = 2;
 
 /** About so much of the log after a snapshot is applied to prove it, if so much comes meanwhile. */
 export const FOLLOWING_BYTES = 4 * 1024 * 1024;
-/** Many state machines answer it with a summary of their state. */
-export const EMPTY_QUERY = new Uint8Array(0);
 
 export interface Answered {
   readonly query: Uint8Array;

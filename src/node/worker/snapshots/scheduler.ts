@@ -2,8 +2,11 @@
  * Keeps the log on the scribes short while this worker leads: has a snapshot taken when the log has grown enough, when
  * disks run out of space, or when no scribe has the newest one whole.
  */
+
 import { systemClock } from '../../../base/clock.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { SLOWED_WRITES } from '../../../base/troubles/kinds.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -55,7 +58,9 @@ export class SnapshotScheduler {
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#repeated = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+    this.#repeated = periodicJob(worker.troubles, 'it cannot tell whether a snapshot is due', POLL_MILLIS, () =>
+      this.#poll(),
+    );
   }
 
   stop(): void {
@@ -151,7 +156,7 @@ export class SnapshotScheduler {
    * On a busy machine, the snapshot would otherwise take longer than the disks have room. Returns a function that ends it.
    */
   #throttleWrites(logBytes: number): () => void {
-    const { driver, options } = this.#worker;
+    const { driver, troubles } = this.#worker;
     const since = systemClock.now();
     const [before, replayBefore] = [driver.committedBytes, driver.tally.replayBytes];
     let freeRate: number | null = null;
@@ -161,7 +166,7 @@ export class SnapshotScheduler {
       const excess = (replayed + BODY_WEIGHT * (grown - replayed)) / logBytes - FREE_GROWTH;
       if (freeRate === null && excess > 0) {
         freeRate = (1000 * grown) / (systemClock.now() - since);
-        options.log.warn({ grown }, 'the log grows faster than a snapshot can be taken; writes are slowed down');
+        troubles.report(SLOWED_WRITES, 'the log grows faster than a snapshot can be taken; writes are slowed down');
       }
       if (freeRate !== null) driver.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
       cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
@@ -169,6 +174,7 @@ export class SnapshotScheduler {
     let cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     return () => {
       cancel();
+      troubles.clear(SLOWED_WRITES);
       driver.throttle.limit(Number.POSITIVE_INFINITY);
     };
   }

@@ -2,14 +2,16 @@
  * Copies a small state straight from the state machine that serves. Rebuilding it from the log would read and apply every
  * command a second time, which under a heavy load costs as much as the load itself (decision 0052).
  */
+
 import { pause, systemClock } from '../../../base/clock.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import { type Described, listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Checkpoint } from '../../machine/checkpoint.ts';
 import { isSameCode } from '../../machine/code.ts';
+import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { Copies } from './copies.ts';
-import { answersOf, EMPTY_QUERY, type Evidence, FOLLOWING_BYTES } from './evidence.ts';
+import { answersOf, type Evidence, FOLLOWING_BYTES } from './evidence.ts';
 import { describe } from './shadow.ts';
 
 export const SMALL_STATE_BYTES = 1024 * 1024;

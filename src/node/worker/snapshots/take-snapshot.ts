@@ -2,12 +2,14 @@
  * Stores a snapshot of a state machine, proves it, and only then lets the scribes drop anything for it. There is never
  * more than one copy of the state besides the one that serves.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Checkpoint } from '../../machine/checkpoint.ts';
+import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
-import { answersOf, EMPTY_QUERY, type Evidence, FOLLOWING_BYTES, findFault, unlessItDies } from './evidence.ts';
+import { answersOf, type Evidence, FOLLOWING_BYTES, findFault, unlessItDies } from './evidence.ts';
 import { describe } from './shadow.ts';
 import type { Captured } from './small-state.ts';
 import type { SnapshotStorage } from './storage.ts';

@@ -93,6 +93,16 @@ export const FINDINGS = {
     costs: 'the two cannot work together; a leader needs its links to a quorum',
     remedy: 'look at firewalls, routes and proxies between them, in both directions',
   },
+  'refused-certificate': {
+    severity: 'bad',
+    costs: 'the two cannot work together, although both run',
+    remedy: 'make a new certificate for the one that is refused with `certificate`, and copy it to its host',
+  },
+  'full-standby': {
+    severity: 'warning',
+    costs: 'it would refuse commands if it led',
+    remedy: 'give it as much memory, and as large a --max-old-space-size, as the leader has',
+  },
   'lossy-link': {
     severity: 'warning',
     costs: 'each lost packet delays writes, by up to 0.2 s or more',
@@ -202,11 +212,6 @@ export const FINDINGS = {
     severity: 'warning',
     costs: 'until then, the cluster survives fewer further failures',
     remedy: 'wait, or mend what is named; `members replace` does not wait',
-  },
-  'failing-compaction': {
-    severity: 'warning',
-    costs: 'its disk does not get back the space of old log and of deleted records',
-    remedy: 'mend what the error names; the scribe tries again each second',
   },
   'missing-pack': {
     severity: 'warning',

@@ -1,6 +1,8 @@
 /** Health rules: whether servers answer where they are looked for, and whether they reach one another. */
+
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { scribeKey } from '../../../core/messages.ts';
+import { isRefusedCertificate } from '../../../net/links/links.ts';
 import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
 import {
   about,
@@ -14,7 +16,7 @@ import {
   serversIn,
   titleOf,
 } from './facts.ts';
-import type { Found } from './findings.ts';
+import type { FindingCode, Found } from './findings.ts';
 
 /** From this share on, clients notice the losses. */
 const LOSSY_SHARE = 0.01;
@@ -47,6 +49,9 @@ function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }:
   if (why.startsWith('WRONG_PROTOCOL')) return { code: 'wrong-protocol', where: `${title} at ${address}`, what: why };
   if (answersAt !== null)
     return { code: 'wrong-address', where: title, what: `it is at ${answersAt}, but looked for at ${address}` };
+  const { refusal } = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address) ?? {};
+  if (refusal === 'BAD_CERTIFICATE')
+    return { code: 'refused-certificate', where: title, what: `at ${address}: ${why}` };
   const reaching = whoReaches(facts, address);
   if (reaching.length > 0)
     return { code: 'cut-link', where: `${HERE} → ${title}`, what: `${reaching.join(', ')} reach ${address}: ${why}` };
@@ -83,6 +88,9 @@ const checkAddresses = (facts: Facts): readonly Found[] =>
     return [{ code: 'wrong-address', ...about(it), what }];
   });
 
+export const codeOfCut = (failure: string | null | undefined): FindingCode =>
+  isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
+
 function checkCuts(facts: Facts): readonly Found[] {
   const { brokenLinks } = facts.cluster;
   const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
@@ -96,7 +104,7 @@ function checkCuts(facts: Facts): readonly Found[] {
     // The leader's links to scribes are judged with the scribes.
     if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
     return [
-      { code: 'cut-link', where: `${from} → ${to}`, server: to, what: `${from} does not reach ${address}: ${why}` },
+      { code: codeOfCut(why), where: `${from} → ${to}`, server: to, what: `${from} does not reach ${address}: ${why}` },
     ];
   });
 }

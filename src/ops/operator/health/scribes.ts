@@ -1,10 +1,12 @@
 /** Health rules: whether each scribe does its part. */
+
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { isFenced } from '../monitor/cluster-status.ts';
 import { about, type Facts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';
 import type { Found } from './findings.ts';
+import { codeOfCut } from './network.ts';
 
 /** A scribe is slow if it confirms writes so much later than the others, in the median of the last intervals. */
 const LATER_RATIO = 5;
@@ -43,7 +45,9 @@ function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): rea
     const address = foundAt(facts.cluster, it);
     const failure = leader.links.wanted.find((wanted) => wanted.address === address)?.failure;
     const what = `the leader has no link to ${address}${failure == null ? '' : `: ${failure}`}`;
-    return [{ code: 'cut-link', ...about(it), where: `${leader.workerId} → ${titleOf(it)}`, state: 'cut off', what }];
+    return [
+      { code: codeOfCut(failure), ...about(it), where: `${leader.workerId} → ${titleOf(it)}`, state: 'cut off', what },
+    ];
   }
   const durableIndex = followerOf(it, leader)?.durableIndex ?? 0;
   if (durableIndex >= leader.settledIndex) return checkDelay(facts, it, leader);

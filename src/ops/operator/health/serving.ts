@@ -1,5 +1,7 @@
 /** Health rules: whether the cluster serves its clients, with the code that it should, and whether a worker could take over. */
+
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
+import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
@@ -10,13 +12,13 @@ import type { Found } from './findings.ts';
 /** A worker that has not come back for longer was taken away. */
 const GONE_MILLIS = 10 * 60_000;
 
+const describeMemory = ({ share, limitBytes }: MemoryUse): string =>
+  `the state needs ${formatShare(share)} of the ${formatBytes(limitBytes)} that it may take`;
+
 function checkLeader(leader: WorkerStatus): readonly Found[] {
   const { memory, deploy } = leader;
   const found: Found[] = [];
-  if (isFull(memory)) {
-    const what = `the state needs ${formatShare(memory.share)} of the ${formatBytes(memory.limitBytes)} that it may take`;
-    found.push({ code: 'full-memory', ...about(leader), what });
-  }
+  if (isFull(memory)) found.push({ code: 'full-memory', ...about(leader), what: describeMemory(memory) });
   if (deploy?.refusal != null) {
     const what = `the code ${deploy.wanted.slice(0, 6)} was not deployed`;
     found.push({ code: 'refused-deploy', where: CLUSTER, what, detail: deploy.refusal });
@@ -56,6 +58,9 @@ export function checkServing(facts: Facts): readonly Found[] {
   found.push(...workers.flatMap((it) => checkWorker(it, leader !== null && quorum)));
   if (leader !== null) found.push(...checkLeader(leader));
   else found.push({ code: 'no-leader', where: CLUSTER, what: `no worker ${workers.length > 0 ? 'leads' : 'answers'}` });
+  for (const it of workers)
+    if (leader !== null && !isFull(leader.memory) && isFull(it.memory))
+      found.push({ code: 'full-standby', ...about(it), what: describeMemory(it.memory) });
   const difference = findDifference(workers);
   if (difference !== null)
     found.push({ code: 'different-states', where: CLUSTER, what: describeDifference(difference) });

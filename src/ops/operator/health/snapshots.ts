@@ -47,8 +47,7 @@ function checkObjects(it: ScribeStatus): readonly Found[] {
 }
 
 function checkPacks(it: ScribeStatus): readonly Found[] {
-  // During an upgrade, an earlier build does not tell of its compaction.
-  const { damaged, missing, isFull, bytes, lastError, compactionError = null } = it.packs;
+  const { damaged, missing, isFull, bytes, lastError } = it.packs;
   const why = lastError === null ? {} : { detail: lastError };
   const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
   const found: Found[] = [];
@@ -62,10 +61,6 @@ function checkPacks(it: ScribeStatus): readonly Found[] {
       ...about(it),
       what: `it has no room for more than ${formatBytes(bytes)} of packs`,
     });
-  if (compactionError !== null) {
-    const what = 'it cannot keep or compact the segments that have bodies';
-    found.push({ code: 'failing-compaction', ...about(it), what, detail: compactionError });
-  }
   if (missing > 0) found.push({ code: 'missing-pack', ...about(it), what: `it lacks ${packs(missing)}`, ...why });
   return found;
 }

@@ -12,13 +12,14 @@ import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from
 
 /** Longer than an election. */
 const BETWEEN_POLLS_MILLIS = 2000;
+const MAX_POLLS = 4;
 
 export interface Verdict {
   /** The worst first. */
   readonly findings: readonly Finding[];
   /** What could not be judged, one sentence each. */
   readonly unknown: readonly string[];
-  /** What was seen at the second look. */
+  /** What was seen at the last poll. */
   readonly cluster: ClusterStatus;
   /** How fast each disk is, by id of the scribe. */
   readonly diskTimes: Readonly<Record<string, DiskTimes>>;
@@ -38,7 +39,18 @@ async function timeDisks(cluster: ClusterStatus, access: Access): Promise<Readon
 
 const isSame = (one: Finding, other: Finding): boolean => one.code === other.code && one.where === other.where;
 
-/** Looks twice, and reports what was wrong both times: a server that restarts, or an election, is no finding. */
+/**
+ * The findings of the last poll that an earlier one had too: a server that restarts, or an election, is none. Null if another
+ * poll must decide, because a finding has gone: it may have become a worse one, or be one that comes and goes.
+ */
+export function lastingOf(polls: readonly (readonly Finding[])[]): readonly Finding[] | null {
+  const [last = [], ...earlier] = polls.toReversed();
+  const isIn = (findings: readonly Finding[]) => (one: Finding) => findings.some((other) => isSame(one, other));
+  const isSettled = earlier[0]?.every(isIn(last)) === true || polls.length >= MAX_POLLS;
+  return isSettled ? last.filter(isIn(earlier.flat())) : null;
+}
+
+/** Polls at least twice, and reports what has lasted. */
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
   const watch = new ClusterWatch();
@@ -46,16 +58,15 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
     const cluster = await watch.poll({ ...contacts, workers });
     return { cluster, diskTimes: await timeDisks(cluster, access), own: hostStatus(access.security) };
   };
-  const first = await poll(contacts.workers);
-  const before = judge(first);
-  await pause(BETWEEN_POLLS_MILLIS);
-  // Nobody remembers a worker for long that does not answer.
-  const facts = await poll([...contacts.workers, ...first.cluster.unreachableWorkers]);
-  const findings = judge(facts).filter((finding) => before.some((one) => isSame(one, finding)));
-  return {
-    findings,
-    unknown: unknownOf(facts),
-    cluster: facts.cluster,
-    diskTimes: Object.fromEntries(facts.diskTimes),
-  };
+  const polls: (readonly Finding[])[] = [];
+  for (let { workers } = contacts; ; await pause(BETWEEN_POLLS_MILLIS)) {
+    const facts = await poll(workers);
+    const { cluster, diskTimes } = facts;
+    polls.push(judge(facts));
+    const findings = lastingOf(polls);
+    if (findings !== null)
+      return { findings, unknown: unknownOf(facts), cluster, diskTimes: Object.fromEntries(diskTimes) };
+    // Nobody remembers a worker for long that does not answer.
+    workers = [...workers, ...cluster.unreachableWorkers];
+  }
 }

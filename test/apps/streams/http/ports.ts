@@ -1,10 +1,12 @@
 /** Opens an HTTP port around a test's own handler, and talks to it byte by byte. */
+
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import type { Exchange, Handler } from '../../../../src/apps/streams/http/exchange.ts';
 import { HttpPort, type HttpPortOptions } from '../../../../src/apps/streams/http/port.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
+import { Troubles } from '../../../../src/base/troubles/troubles.ts';
 import { splitAddress } from '../../../../src/net/address.ts';
 import { chooseUws } from '../../../../src/net/links/transport/select.ts';
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
@@ -22,7 +24,13 @@ export async function openHttp(
   handle: Handler['handle'] = echo,
   close = (): void => {},
 ): Promise<HttpPort> {
-  const defaults = { host: '127.0.0.1', port: 0, security: LOOPBACK_ONLY, log: silentLogger };
+  const defaults = {
+    host: '127.0.0.1',
+    port: 0,
+    security: LOOPBACK_ONLY,
+    log: silentLogger,
+    troubles: new Troubles(silentLogger),
+  };
   const port = await HttpPort.open({ ...defaults, ...options }, { handle, close });
   context.after(() => port.close());
   return port;

@@ -8,11 +8,18 @@ export interface SeatsOptions {
   /** The only way in which the state shows itself; by default in all of them. */
   readonly shows?: 'digest' | 'results' | 'queries' | 'summary';
   readonly diesOfEmptyQuery?: boolean;
+  readonly refusesEmptyQuery?: boolean;
   /** Added to every result, so that workers answer differently. */
   readonly accent?: string;
 }
 
-export default function createSeats({ flaw, shows, accent = '', diesOfEmptyQuery }: SeatsOptions = {}): StateMachine {
+export default function createSeats({
+  flaw,
+  shows,
+  accent = '',
+  diesOfEmptyQuery,
+  refusesEmptyQuery,
+}: SeatsOptions = {}): StateMachine {
   let sold = new Set<string>();
   const shown = (way: SeatsOptions['shows'], text: string): string => ((shows ?? way) === way ? text : '');
   return {
@@ -27,6 +34,7 @@ export default function createSeats({ flaw, shows, accent = '', diesOfEmptyQuery
       const seat = Buffer.from(query).toString();
       if (seat === '' && diesOfEmptyQuery === true) process.exit(1);
       if (seat === '' && shows === 'summary') return Buffer.from(`${sold.size}`);
+      if (seat === '' && refusesEmptyQuery === true) throw new Error('name a seat');
       if (seat === 'thread and time') return Buffer.from(`${threadId} ${performance.now()}`);
       return Buffer.from(shown('queries', `${sold.has(seat)}`));
     },

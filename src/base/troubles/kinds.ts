@@ -1,0 +1,126 @@
+/** The troubles that scribes and workers report themselves. Services bring further ones. */
+import type { TroubleKind } from './troubles.ts';
+
+/** For `forMillis`. What is shown so briefly raises an alert only if it keeps coming. */
+export const RECURRING_MILLIS = 60_000;
+/** For `forMillis`. What is shown so long raises an alert even if it has happened once. */
+export const NOTABLE_MILLIS = 3_600_000;
+
+/**
+ * The trouble of a background job that has no kind of its own.
+ * @example await worker.troubles.attempt(FAILING_JOB, 'mail cannot be sent', async () => {});
+ */
+export const FAILING_JOB: TroubleKind = {
+  code: 'failing-job',
+  severity: 'warning',
+  costs: 'this work is not done meanwhile',
+  remedy: 'mend what the error names; the server tries again by itself',
+};
+
+/**
+ * The trouble of a file that is read again when it changes, and cannot be used as it is now.
+ * @example worker.troubles.report(UNUSABLE_FILE, 'the changed keys are not used', { cause: 'line 3 has no key' });
+ */
+export const UNUSABLE_FILE: TroubleKind = {
+  code: 'unusable-file',
+  severity: 'warning',
+  costs: 'what was read before stays in force, so nobody is let in or locked out by the change, and a restart may fail',
+  remedy: 'correct the file; it is read again by itself',
+};
+
+/**
+ * The trouble of a port that turns callers away. `openPort` reports it by itself.
+ * @example worker.troubles.report(FULL_PORT, 'the port for mail is full', { forMillis: 60_000 });
+ */
+export const FULL_PORT: TroubleKind = {
+  code: 'full-port',
+  severity: 'warning',
+  costs: 'further clients are refused',
+  remedy: 'look for clients that leave connections open, raise `ulimit -n`, or start more workers',
+};
+
+export const FAILED_SERVICE: TroubleKind = {
+  code: 'failed-service',
+  severity: 'warning',
+  costs: 'its work is not done, and this worker may refuse queries',
+  remedy: 'correct the service, and restart the workers with it',
+};
+
+export const FAILED_READ: TroubleKind = {
+  code: 'failed-read',
+  severity: 'warning',
+  costs: 'readers do not get data that was acknowledged',
+  remedy: 'bring back a scribe or an archive that has what the error names, or restore a backup',
+};
+
+export const HELD_WRITES: TroubleKind = {
+  code: 'held-writes',
+  severity: 'warning',
+  costs: 'commands wait, and fail at their deadline',
+  remedy: 'mend what the reason names; commands with `evenIfFull` still pass',
+};
+
+export const SLOWED_WRITES: TroubleKind = {
+  code: 'slowed-writes',
+  severity: 'warning',
+  costs: 'writes take longer until the snapshot is stored',
+  remedy: 'raise --snapshot-log-mib, or start a further worker, which then takes the snapshots',
+};
+
+export const CRASH_LOOP: TroubleKind = {
+  code: 'crash-loop',
+  severity: 'warning',
+  costs: 'each time, the worker serves nobody until it has rebuilt its state',
+  remedy: 'mend what the error names; the finding ends a minute after the last crash',
+};
+
+export const UNREPEATABLE_STATE: TroubleKind = {
+  code: 'unrepeatable-state',
+  severity: 'warning',
+  costs: 'after a restart, this worker may answer differently',
+  remedy: 'see docs/operating/state-divergence.md',
+};
+
+export const DUPLICATE_SERVER: TroubleKind = {
+  code: 'duplicate-server',
+  severity: 'warning',
+  costs: 'the two are mistaken for each other; a copy that takes the place of a scribe lacks acknowledged writes',
+  remedy: 'stop the copy of the scribe, or give each worker its own --id',
+};
+
+export const FAULTY_PEER: TroubleKind = {
+  code: 'faulty-peer',
+  severity: 'warning',
+  costs: 'links break, and there may be needless elections',
+  remedy: 'look at the memory, the network and the version of that server; stop it if this goes on',
+};
+
+export const FAILING_REPAIR: TroubleKind = {
+  code: 'failing-repair',
+  severity: 'warning',
+  costs: 'what this scribe lacks or cannot read stays on fewer disks',
+  remedy: 'mend what the error names; the scribe tries again by itself',
+};
+
+export const FAILING_COMPACTION: TroubleKind = {
+  code: 'failing-compaction',
+  severity: 'warning',
+  costs: 'its disk does not get back the space of old log and of deleted records',
+  remedy: 'mend what the error names; the scribe tries again each second',
+};
+
+export const SERVER_TROUBLES: readonly TroubleKind[] = [
+  FAILING_JOB,
+  UNUSABLE_FILE,
+  FULL_PORT,
+  FAILED_SERVICE,
+  FAILED_READ,
+  HELD_WRITES,
+  SLOWED_WRITES,
+  CRASH_LOOP,
+  UNREPEATABLE_STATE,
+  DUPLICATE_SERVER,
+  FAULTY_PEER,
+  FAILING_REPAIR,
+  FAILING_COMPACTION,
+];

@@ -1,0 +1,122 @@
+/** What goes wrong in running servers reaches the judge, and leaves it when its remedy is followed. */
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { Dice } from '../../../examples/dice-engine.ts';
+import { formatTokenFile } from '../../../src/apps/streams/http/token-file.ts';
+import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { serveAdmin, serveStreams } from '../../../src/index.ts';
+import { NamedLogs } from '../../../src/logs.ts';
+import { openSecurity } from '../../../src/net/security.ts';
+import { swapMachine } from '../../../src/ops/operator/control/swap.ts';
+import { judge } from '../../../src/ops/operator/health/judge.ts';
+import { type ClusterContacts, ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
+import type { EngineContext, EngineServer } from '../../../src/service.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { bytesOf } from '../../apps/typed/runtime/running.ts';
+import { createRig, startRig } from '../../harness/cluster.ts';
+import { writeTree } from '../../harness/temporary.ts';
+import { certified, newAuthority } from '../../net/tls/certified.ts';
+import { LONG, release } from '../../node/worker/releases.ts';
+
+const LOCAL = { host: '127.0.0.1', port: 0 };
+
+const finds = (contacts: ClusterContacts, wanted: string) =>
+  until(wanted, async () =>
+    judge({ cluster: await new ClusterWatch().poll(contacts) }).find(({ code }) => code === wanted),
+  );
+
+const BILLS = {
+  'bills.mjs': `import { defineMachine } from 'scriptorium/machine';
+    export default defineMachine({
+      name: 'bills', version: 1, state: () => ({}),
+      timers: (command) => ({ bill: command(() => { throw new Error('a bad row'); }) }),
+      commands: (command) => ({ begin: command((state, _, { after }) => after(0, 'bill')) }),
+    });`,
+  'plain.mjs':
+    'export default () => ({ apply() {}, read: (query) => query, snapshot: () => [], restore([...all]) {} });',
+  'tokens.json': formatTokenFile([]),
+};
+
+test('a failed timer, a stopped group and a lost token file show until they are mended', async (context) => {
+  const [rig, home] = [await startRig(context), writeTree(BILLS)];
+  const machine = { module: pathToFileURL(join(home, 'bills.mjs')) };
+  const first = await rig.startWorker('w', { machine });
+  await first.propose(bytesOf(TYPED_COMMAND.calls, 'begin'), LONG);
+  const contacts = { ...rig.contacts, workers: [first.address] };
+  assert.match(`${(await finds(contacts, 'failed-timers')).detail}`, /a bad row/);
+  await first.takeSnapshot();
+
+  const worker = await rig.startWorker('w', { machine });
+  const tokens = join(home, 'tokens.json');
+  const [http, admin] = [await serveStreams(worker, { ...LOCAL, tokens }), await serveAdmin(worker, LOCAL)];
+  context.after(() => Promise.all([http.close(), admin.close()]));
+  renameSync(tokens, `${tokens}.away`);
+  const logs = new NamedLogs(worker, LONG);
+  const group = logs.log('orders').group('mail');
+  await logs.log('orders').appendBatch([Buffer.from('1'), Buffer.from('2')]);
+  await group.receive({ max: 1 });
+  await logs.log('orders').truncatePrefix(2);
+  const codes = ['failed-timers', 'stopped-group', 'unusable-file'];
+  for (const code of codes) await finds(contacts, code);
+  await until('the metrics to have them', async () => {
+    const metrics = await (await fetch(`http://${admin.address}/metrics`)).text();
+    return codes.every((code) => metrics.includes(`{code="${code}",severity="warning"} 1\n`)) || undefined;
+  });
+
+  renameSync(`${tokens}.away`, tokens);
+  await group.skipTrimmed();
+  await logs.log('failed-timers').truncatePrefix(1);
+  await until('all to end', () => worker.status().troubles?.length === 0 || undefined);
+
+  const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
+  await assert.rejects(swapMachine(contacts, join(home, 'plain.mjs')), refusal);
+});
+
+test('an engine that dies at every start can be asked why, and serves again once it is mended', async (context) => {
+  let isBroken = true;
+  class Dying extends Dice {
+    override start(worker: EngineContext): Promise<EngineServer> {
+      if (isBroken) worker.died(new Error('no table'));
+      return super.start(worker);
+    }
+  }
+  const rig = await startRig(context);
+  const worker = await rig.startWorker('w', { machine: new Dying() });
+  await until('a pause with an open port', () => {
+    const { links, notReady } = worker.status();
+    return (links?.peers.length === 1 && notReady?.includes('being rebuilt')) || undefined;
+  });
+  isBroken = false;
+  assert.equal((await finds({ ...rig.contacts, workers: [] }, 'crash-loop')).detail, 'no table');
+  await until('it to serve', () => worker.whyNotReady() === null || undefined);
+});
+
+test('a withdrawn certificate is named as the reason, by its holder and by the judge', async (context) => {
+  const [rig, authority] = [await createRig(context, { scribes: 1 }), await newAuthority()];
+  const { clusterId, scribes } = rig.file;
+  const ofScribe = await certified(authority, { clusterId, role: 'scribe', id: scribes[0]!.scribeId });
+  const ofWorker = await certified(authority, { clusterId, role: 'worker', id: 'w' });
+  const ofOperator = await certified(authority, { clusterId, role: 'admin', id: 'operator' });
+  const withdraw = (holder: string, at: string): void =>
+    writeFileSync(join(at, 'revoked'), new X509Certificate(readFileSync(join(holder, 'tls.crt'))).serialNumber);
+  withdraw(ofWorker, ofScribe);
+  withdraw(ofScribe, ofOperator);
+  await rig.format();
+  const scribe = await rig.startScribe(0, { tls: ofScribe });
+  const worker = await rig.startWorker('w', { tls: ofWorker, machine: { module: release(1) } });
+  await until(
+    'the reason',
+    () => worker.whyNotReady()?.match(/^BAD_CERTIFICATE: .*worker w was withdrawn/) ?? undefined,
+  );
+
+  const opened = await openSecurity(ofOperator);
+  context.after(opened.release);
+  const contacts = { access: { clusterId, security: opened.security }, scribes: [scribe.address], workers: [] };
+  assert.match((await finds(contacts, 'refused-certificate')).what, /of scribe .* was withdrawn/);
+  writeFileSync(join(ofScribe, 'tls.key'), 'half a key');
+  await until('the file to show', () => scribe.status().troubles?.find(({ code }) => code === 'unusable-file'));
+});
