@@ -122,16 +122,26 @@ export const newWorkerId = (): string =>
     .replace(/\..*|[^\w-]/g, '')
     .slice(-40)}-${randomHex(2)}`;
 
+interface WorkerSettings extends Addresses {
+  readonly id: string;
+  readonly archive: string | undefined;
+  readonly startEmptyBeside: readonly string[];
+}
+
 /** Resolves when there is a cluster, or with null if this process is told to stop before. */
-export async function prepareWorker(given: ByPeers, settings: Addresses & { readonly id: string }, log: Logger) {
-  const { id } = settings;
+export async function prepareWorker(given: ByPeers, settings: WorkerSettings, log: Logger) {
+  const { id, archive, startEmptyBeside } = settings;
+  const whyNotBegin =
+    archive === undefined
+      ? undefined
+      : async () => (await import('../ops/bootstrap/earlier-clusters.ts')).whyNotEmptyStart(archive, startEmptyBeside);
   const peers = peersAt(given.peers);
   const secret = await Secret.read(given.secretFile);
   await waitForAddresses([settings.admin], log);
   const { waiting, stopped } = beginWaiting(log);
   const asking = await secret.securityOf({ clusterId: NO_CLUSTER, role: 'worker', id }, [], silentLogger);
   const found = await withProbes(settings.admin, asking, waiting, () =>
-    findCluster({ peers, secret, security: asking, waiting }),
+    findCluster({ peers, secret, security: asking, waiting, whyNotBegin }),
   );
   if (found === null) return null;
   const { clusterId, localHost } = found;

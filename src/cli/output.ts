@@ -1,7 +1,6 @@
 /** Prints the output of commands. Results go to standard output; progress and warnings go to standard error. */
 
 import type { Writable } from 'node:stream';
-import { formatBytes } from '../base/format.ts';
 import { lineOutput } from '../base/line-output.ts';
 
 export { formatBytes, formatCount, formatFailures, formatMicros } from '../base/format.ts';
@@ -67,21 +66,6 @@ export function progressLine(): { update(text: string): void; end(): void } {
     end() {
       if (terminal) process.stderr.write('\n');
     },
-  };
-}
-
-/**
- * Shows on standard error how far packs have been copied or checked. A line for each twentieth, so that a log file stays
- * short. It can be used again when it has come to the end.
- */
-export function packProgress(verb: string): (doneBytes: number, totalBytes: number) => void {
-  const line = progressLine();
-  let shown = 0;
-  return (doneBytes, totalBytes) => {
-    const step = Math.floor((20 * doneBytes) / totalBytes);
-    if (step > shown) line.update(`${verb} ${formatBytes(doneBytes)} of ${formatBytes(totalBytes)} of packs`);
-    shown = step % 20;
-    if (doneBytes === totalBytes) line.end();
   };
 }
 

@@ -23,6 +23,6 @@ export function assertFinished(directory: string): void {
   if (!existsSync(join(directory, MARK))) return;
   throw new ScriptoriumError(
     'NOT_FORMATTED',
-    `the restore into ${directory} has not finished; if it no longer runs, empty the directory and run \`init\` again`,
+    `the restore into ${directory} has not finished; if it no longer runs, empty the directory and repeat it`,
   );
 }

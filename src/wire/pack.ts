@@ -87,19 +87,3 @@ export interface PackSource {
   readonly size: number;
   pieces(): Pieces;
 }
-
-/** Told after each pack how many bytes of all are done. */
-export type PackProgress = (doneBytes: number, totalBytes: number) => void;
-
-export function* withProgress<Pack extends { readonly size: number }>(
-  packs: readonly Pack[],
-  progress?: PackProgress,
-): Generator<Pack, void> {
-  const totalBytes = packs.reduce((sum, { size }) => sum + size, 0);
-  let doneBytes = 0;
-  for (const pack of packs) {
-    yield pack;
-    doneBytes += pack.size;
-    progress?.(doneBytes, totalBytes);
-  }
-}

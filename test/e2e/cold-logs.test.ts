@@ -139,8 +139,6 @@ async function fill(site: Site, archive: string): Promise<void> {
   await eachLog(cluster, 0, async (log, number) => void (await log.append(recordOf(number, RECORDS + 1))));
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));
-  const rescue = await scriptorium('unsafe-recover', '--from', cluster.scribes[0]!.directory);
-  assert.ok(rescue.code !== 0 && rescue.stderr.includes('init --from'), rescue.stderr);
 }
 
 async function restore(site: Site, from: string, archive: string): Promise<void> {

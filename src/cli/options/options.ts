@@ -214,6 +214,7 @@ export const jsonText = text({ placeholder: 'json', rule: 'JSON', test: isJson }
 export const filePath = text(pathOf('file'));
 export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);
+export const clusterIdentifiers = list(CLUSTER_ID);
 export const cutPlace = text(CUT);
 export const planConfirmation = text(PLAN);
 export const certificateHolder = text(HOLDER);

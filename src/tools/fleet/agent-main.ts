@@ -1,4 +1,4 @@
-/** The program that answers the questions of agent.ts on a host. It runs in the fleet's folder, and changes nothing. */
+/** The program that answers the questions of agent.ts on a host. It runs in the fleet's folder; only `restore` writes. */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { Questions } from './agent.ts';
@@ -19,6 +19,8 @@ const answers: Questions = {
   answers: async ({ address }) => (await import('./cluster-checks.ts')).untilAnswers(address),
   health: async ({ workers, waitMillis }) => (await import('./cluster-checks.ts')).whyNotHealthy(workers, waitMillis),
   contents: async ({ workers }) => (await import('./cluster-checks.ts')).contentsOf(workers),
+  emptyStart: async (question) => (await import('./archive-steps.ts')).emptyStart(question),
+  restore: async (question) => (await import('./archive-steps.ts')).restore(question),
 };
 
 const [name, question] = process.argv.slice(2) as [keyof Questions, string];

@@ -3,6 +3,8 @@
  * and may be of another version: add questions, and change none.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
+import type { Restored } from '../../ops/operator/archive/restore.ts';
+import type { Home } from '../../ops/operator/offline/new-scribes.ts';
 import { type Host, outputOf, type ProgramOptions } from './host.ts';
 
 export interface Target {
@@ -22,6 +24,10 @@ export interface Questions {
   health(question: { readonly workers: readonly string[]; readonly waitMillis: number }): Promise<string | null>;
   /** Says what data of a user the cluster holds; null if none. */
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
+  /** Why a new cluster must not begin empty beside the archive in the workers' settings; null if it may. */
+  emptyStart(question: { readonly confirmed: readonly string[] }): Promise<string | null>;
+  /** Makes a first scribe from an archive, and prints lines that begin with `progress`. */
+  restore(question: { readonly url: string; readonly home: Home }): Promise<Restored>;
 }
 
 export async function ask<Name extends keyof Questions>(

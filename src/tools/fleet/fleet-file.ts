@@ -30,6 +30,8 @@ export interface FleetFile {
   /** The port of the scribes. Workers have the next one. */
   readonly port: number;
   readonly sshConfiguration: string | null;
+  /** The archive that its cluster begins with, if any. */
+  readonly from?: string;
   readonly hosts: readonly HostEntry[];
 }
 
@@ -39,12 +41,13 @@ const isHostEntry = (it: Partial<HostEntry> | null): boolean =>
   [it?.name, it?.address, it?.listen, it?.user].every((text) => typeof text === 'string') &&
   typeof it?.usesSystemd === 'boolean';
 
-const isWhole = ({ fleetId, phase, directory, port, sshConfiguration, hosts }: FleetFile): boolean =>
+const isWhole = ({ fleetId, phase, directory, port, sshConfiguration, from, hosts }: FleetFile): boolean =>
   /^[\da-f]{12}$/.test(fleetId) &&
   PHASES.includes(phase) &&
   directory.startsWith('/') &&
   Number.isInteger(port) &&
   (sshConfiguration === null || typeof sshConfiguration === 'string') &&
+  typeof (from ?? '') === 'string' &&
   hosts.length > 0 &&
   hosts.every(isHostEntry);
 

@@ -6,7 +6,13 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { randomHex } from '../../base/random.ts';
 import { addressOf } from '../../net/address.ts';
-import { createCluster, readClusterFile, writeClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { describePoint } from '../../ops/operator/archive/wording.ts';
+import {
+  createCluster,
+  readClusterFile,
+  replaceClusterFile,
+  writeClusterFile,
+} from '../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../ops/operator/files/directories.ts';
 import { Authority, hasAuthority } from '../../ops/operator/pki/authority.ts';
 import {
@@ -39,6 +45,10 @@ export interface UpOptions {
   readonly port: number | undefined;
   readonly addresses: readonly string[];
   readonly sshConfiguration: string | undefined;
+  /** The archive to restore, as the hosts reach it. */
+  readonly from: string | undefined;
+  /** The clusters in the workers' archive beside which a new one may begin empty. */
+  readonly startEmptyBeside: readonly string[];
   /** Hosts whose scribes have lost their journals, and shall get new ones. */
   readonly replace: readonly string[];
   readonly progress: Progress;
@@ -54,7 +64,15 @@ interface Work {
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
-async function plan({ home, hosts, directory, port, addresses, sshConfiguration }: UpOptions): Promise<FleetFile> {
+async function plan({
+  home,
+  hosts,
+  directory,
+  port,
+  addresses,
+  sshConfiguration,
+  from,
+}: UpOptions): Promise<FleetFile> {
   if (hosts.length === 0 || directory === undefined) throw badOption('a new fleet needs --ssh and --dir');
   if (addresses.length > 0 && addresses.length !== hosts.length) throw badOption('--addresses needs one for each host');
   const other = (existsSync(home) ? await readdir(home) : []).find((name) =>
@@ -69,6 +87,7 @@ async function plan({ home, hosts, directory, port, addresses, sshConfiguration 
     directory,
     port: port ?? DEFAULT_PORT,
     sshConfiguration: sshConfiguration ?? null,
+    ...(from !== undefined && { from }),
     hosts: hosts.map((name, at) => ({ name, address: addresses[at] ?? '', listen: '', user: '', usesSystemd: false })),
   };
 }
@@ -81,6 +100,7 @@ function assertSame(file: FleetFile, options: UpOptions): void {
     ['--port', options.port, file.port],
     ['--addresses', options.addresses, file.hosts.map(({ address }) => address)],
     ['--ssh-config', options.sshConfiguration, file.sshConfiguration ?? 'unset'],
+    ['--from', options.from, file.from ?? 'unset'],
   ] as const)
     if (String(given ?? '') !== '' && String(given) !== String(known))
       throw badOption(`${fleetFileIn(options.home)} is of a fleet with ${flag} ${known}: --out-dir makes another one`);
@@ -203,21 +223,56 @@ async function certifyAll(fleet: Fleet): Promise<void> {
   for (const known of await certificatesBelow(home, authority)) if (await isDue(known)) await renew(authority, known);
 }
 
+async function formatScribes({ fleet, facts, progress }: Work, confirmed: readonly string[]): Promise<void> {
+  await onEach(fleet.hosts.slice(0, 1), async (host) => {
+    const why = await ask(host, 'emptyStart', { confirmed });
+    if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', why);
+  });
+  await onEach(fleet.hosts, async (host) => {
+    const [{ id, directory }] = fleet.serversOn(host);
+    await putFiles(fleet, host);
+    if (facts.get(host)!.hasJournal) return;
+    progress(host, `formatting scribe ${id}`);
+    const args = ['init', '--cluster', 'cluster.json', '--only', id, '--dir', directory];
+    outputOf(`format scribe ${id}`, await host.scriptorium(args));
+  });
+}
+
+/** The first host decides where the old log ends, and the others learn that from the cluster file. */
+async function restoreScribes({ fleet, facts, progress }: Work, url: string): Promise<void> {
+  if (fleet.hosts.some((host) => facts.get(host)!.hasJournal))
+    throw new ScriptoriumError('NOT_EMPTY', 'a restore that was interrupted cannot be continued: run `fleet up` anew');
+  const restoreOn = async (host: Host) => {
+    const [{ id: scribeId, directory }] = fleet.serversOn(host);
+    await putFiles(fleet, host);
+    const onLine = (line: string): unknown =>
+      line.startsWith('progress ') && progress(host, line.replace('progress ', ''));
+    const { cluster, reached, warnings } = await ask(
+      host,
+      'restore',
+      { url, home: { scribeId, directory } },
+      { onLine },
+    );
+    for (const warning of warnings) progress(host, `warning: ${warning}`);
+    progress(host, `scribe ${scribeId} is restored up to ${describePoint(reached)}`);
+    return cluster;
+  };
+  await onEach(fleet.hosts.slice(0, 1), async (host) => {
+    await replaceClusterFile(fleet.clusterFile, await restoreOn(host));
+    await putFiles(fleet, host);
+  });
+  await onEach(fleet.hosts.slice(1), restoreOn);
+}
+
 /** All that comes before the first start. Nothing of value is on the hosts yet, so a failure removes everything. */
-async function prepare(work: Work): Promise<void> {
-  const { fleet, facts, progress } = work;
+async function prepare(work: Work, confirmed: readonly string[]): Promise<void> {
+  const { fleet, progress } = work;
   try {
     await onEach(fleet.hosts, (host) => install(work, host));
     if (!existsSync(fleet.clusterFile)) await makeClusterFile(work);
     await certifyAll(fleet);
-    await onEach(fleet.hosts, async (host) => {
-      const [{ id, directory }] = fleet.serversOn(host);
-      await putFiles(fleet, host);
-      if (facts.get(host)!.hasJournal) return;
-      progress(host, `formatting scribe ${id}`);
-      const args = ['init', '--cluster', 'cluster.json', '--only', id, '--dir', directory];
-      outputOf(`format scribe ${id}`, await host.scriptorium(args));
-    });
+    const { from } = fleet.file;
+    await (from === undefined ? formatScribes(work, confirmed) : restoreScribes(work, from));
   } catch (error) {
     const outcome = await removeFleet(fleet, progress).then(
       () => 'No server was started, and nothing is left on the hosts',
@@ -289,7 +344,7 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
     makeDirectory(home);
     await createFleetFile(home, fleet.file);
   }
-  await (isFormed ? refresh(work, replace) : prepare(work));
+  await (isFormed ? refresh(work, replace) : prepare(work, options.startEmptyBeside));
   try {
     await onEach(fleet.hosts, (host) => startServers(work, host));
     for (const host of replaced) await onEach([host], () => replaceScribe(work, host));

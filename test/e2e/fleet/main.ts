@@ -107,6 +107,28 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   assert.deepEqual(readdirSync(local('fleet')), ['settings.toml']);
 }
 
+// A fleet is lost, and only its archive is left.
+
+async function restored(hosts: Hosts): Promise<void> {
+  const operator = new Operator(hosts);
+  const local = (name: string): string => join(hosts.folder, 'operator', name);
+  const up = `fleet up --ssh vm1,vm2 --dir /mnt/nvme --ssh-config ${hosts.sshConfig}`;
+  await operator.run(up);
+  const client = await Client.connect({ workers: ['10.0.0.1:7102'], tls: local('fleet/tls') });
+  await client.propose(encodeCommand(['SET', 'precious', '1'].map((word) => Buffer.from(word))));
+  await client.close();
+  await operator.run(`snapshot take ${CLUSTER}`);
+  const exporting =
+    'cd /mnt/nvme/scriptorium-* && ./scriptorium snapshot export --cluster cluster.json --out ../archive';
+  for (const host of hosts.all.slice(0, 2)) await hosts.run(host, exporting);
+  writeFileSync(local('fleet/settings.toml'), '[worker]\narchive = "/mnt/nvme/archive"\n');
+  await operator.run('fleet down --yes');
+  assert.match((await operator.start(up).finished).stderr, /fleet up --from.*--start-empty-beside.*nothing is left/s);
+  writeFileSync(local('fleet/settings.toml'), ''); // these hosts share no folder
+  await operator.run(`${up} --from /mnt/nvme/archive`);
+  assert.match((await operator.start('fleet down').finished).stderr, /"precious"/);
+}
+
 // From three fresh hosts to three reports and back, with five commands.
 
 const FIRST_REPORT_SECONDS = 180;
@@ -217,6 +239,7 @@ const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise
     run: async (hosts) => assert.equal(await fiveCommands(hosts, POWER_LOSS), 'network'),
   },
   lifecycle: { run: lifecycle },
+  restored: { run: restored },
   killed: { run: killedController },
   liar: { run: liarIsFound },
 };

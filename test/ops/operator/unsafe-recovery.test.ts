@@ -1,11 +1,12 @@
 /** Unsafe recovery on directories of scribes that do not run: what disks cannot read, disks that are full, and kill -9. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cpSync, existsSync, readdirSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { watch } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Configuration } from '../../../src/core/types.ts';
+import { openOwnArchive } from '../../../src/ops/operator/archive/open.ts';
 import {
   type ClusterFile,
   createCluster,
@@ -229,11 +230,65 @@ test('P31: a recovered log has no archive in it, and so needs no newer protocol 
   const { scribes } = lost.file;
   await appendMembers(lost.directoryOf('a'), { scribes, archive: { url: '/archive' } });
   const into = temporaryDirectory();
-  await recover(await planRecovery([lost.directoryOf('a')], false), into, false);
+  await recover(await planRecovery([lost.directoryOf('a')], false, { archiveUrl: null }), into, false);
   const { journal } = await TestJournal.open(join(into, 'a'));
   const { configuration } = decodeBatch(await journal.read(0, ENTRIES + 1, 1));
   await journal.close();
   assert.deepEqual(configuration, { scribes });
+});
+
+/** Puts each list of batches as one segment. */
+async function archiveOf({ file }: Lost, ...segments: (readonly Uint8Array[])[]): Promise<string> {
+  const url = temporaryDirectory();
+  const archive = openOwnArchive(url, file.clusterId, null);
+  for (const batches of segments)
+    await archive.putSegment({ batches: batches.map((it) => decodeBatch(it)), packs: [] });
+  return url;
+}
+
+const entryOf = (term: number, firstIndex: number): Uint8Array => makeBatch({ term, firstIndex, entryBytes: 100 });
+
+test('P31: recovery with the archive', async (context) => {
+  const lost = await twoOfFive();
+  const [a, b] = ['a', 'b'].map(lost.directoryOf) as [string, string];
+  const entries = (first: number, last: number) => lost.entries.slice(first - 2, last - 1);
+  const planWith = async (...segments: (readonly Uint8Array[])[]) =>
+    planRecovery([a], false, { archiveUrl: await archiveOf(lost, ...segments) });
+
+  await context.test("takes each entry from whoever can read it, and the archive's end", async () => {
+    await flip(b, 4);
+    const later = entryOf(2, ENTRIES + 1);
+    const archiveUrl = await archiveOf(lost, entries(3, 5), entries(6, 7), [later]);
+    const log = join(archiveUrl, lost.file.clusterId, 'log');
+    truncateSync(join(log, readdirSync(log).sort()[1]!), 100);
+    const plan = await planRecovery([b], false, { archiveUrl });
+    assert.equal(plan.archive?.faults.length, 1);
+    const into = temporaryDirectory();
+    await recover(plan, into, false);
+    await assertRecovered({ ...lost, entries: [...lost.entries, later] }, into, ENTRIES + 1);
+    rmSync(join(log, readdirSync(log).sort()[2]!));
+    await assert.rejects(recover(plan, temporaryDirectory(), false), { message: /has changed/ });
+  });
+
+  await context.test("drops a disk's end that the archive shows was never committed", async () => {
+    assert.deepEqual((await planWith(entries(2, 5), [entryOf(3, 6)])).through, { index: 6, term: 3 });
+  });
+
+  await context.test('does not join entries that may never have been committed to what follows a hole', async () => {
+    const { through, archive } = await planWith(entries(2, 5), [entryOf(4, ENTRIES + 1)]);
+    assert.deepEqual([through.index, archive?.lastIndex], [ENTRIES, ENTRIES + 1]);
+  });
+
+  await context.test('refuses one with another history', async () => {
+    await assert.rejects(planWith([...entries(2, 5), entryOf(2, 6)]), { code: 'WRONG_CLUSTER', message: /entry 6/ });
+  });
+
+  await context.test('does without the one that the log names only if it is told to', async () => {
+    await appendMembers(a, { scribes: lost.file.scribes, archive: { url: temporaryDirectory() } });
+    await assert.rejects(planRecovery([a], false), { code: 'RANGE_GONE', message: /--without-archive/ });
+    const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--without-archive');
+    assert.match(stdout, /no archive would be used.*--confirm-plan/s);
+  });
 });
 
 test('P31: the log of a scribe that was removed is refused before anything is confirmed', async () => {
@@ -299,7 +354,7 @@ test('P31 S46: killed in the middle of the copy it leaves no cluster, and the ol
   assert.ok(!existsSync(join(into, 'cluster.json')), 'the copy was over before the signal came');
   const again = await scriptorium(...copying);
   assert.equal(again.code, 3, again.stderr);
-  assert.match(again.stderr, /NOT_EMPTY: /);
+  assert.match(again.stderr, /has not finished/);
   const plan = await planRecovery([from], false);
   assert.equal(plan.confirmation, confirmation);
   const elsewhere = temporaryDirectory();

@@ -140,6 +140,48 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
+    name: 'a recovery ends where the archive does',
+    scenario: 'survivorAhead',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'ops/operator/offline/surviving-history.js',
+        find: 'yield* this.#fromDisks(Number.POSITIVE_INFINITY);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'a recovery takes only the packs that a disk has',
+    scenario: 'survivorAhead',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'ops/operator/offline/surviving-history.js',
+        find: '[...found.keys(), ...named]',
+        replace: '[...found.keys()]',
+      },
+    ],
+  },
+  {
+    name: 'a recovery takes no entries from the archive',
+    scenario: 'survivorBehind',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      { file: 'ops/operator/offline/surviving-history.js', find: 'this.archive?.segments() ?? []', replace: '[]' },
+    ],
+  },
+  {
+    name: 'an export leaves out the packs that only the archive has',
+    scenario: 'coldExport',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [{ file: 'ops/operator/control/snapshots.js', find: ', ...lost.map((id) => [id, null])', replace: '' }],
+  },
+  {
     name: 'a pack is committed before a quorum has it',
     scenario: 'namedLogs',
     caughtBy: 'record-lost',

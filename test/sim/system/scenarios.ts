@@ -8,6 +8,7 @@ import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
+import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
 import {
   begin,
@@ -464,5 +465,8 @@ export const SCENARIOS = {
   archivedPacks,
   coldPacks,
   unsharedFolder,
+  coldExport,
+  survivorAhead,
+  survivorBehind,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -24,6 +24,8 @@ export class World {
   readonly files = new Files();
   readonly bucket = new Bucket();
   readonly exported = new Bucket();
+  /** The capacity of disks that are formatted from now on. */
+  newDiskBytes = 2 ** 40;
   /** By the directory of their journal. */
   readonly disks = new Map<string, Disk>();
   /** What the scenario did and what the servers logged. */

@@ -1,5 +1,4 @@
-/** `unsafe-recover`: makes a new cluster after a quorum is lost for ever. The user must first confirm the plan. */
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import {
@@ -9,9 +8,11 @@ import {
   directoryPaths,
   planConfirmation,
   toggle,
+  url,
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
-import { formatTable, packProgress, print, printJson } from '../../output.ts';
+import { formatTable, note, print, printJson, stepProgress } from '../../output.ts';
+import { archiveIn, archiveKey, archiveOptions, archiveSource } from '../../services/archive/options.ts';
 
 const options = {
   from: directoryPaths({
@@ -22,14 +23,30 @@ const options = {
   confirmPlan: planConfirmation({
     description: 'Second confirmation: the number that is printed with what would be done.',
   }),
-  withoutColdRecords: toggle({
-    description: 'Go on although old records of named logs are only in the archive. The new cluster cannot read them.',
-  }),
+  fromArchive: archiveSource({ description: 'The archive of the lost cluster; without it where its log says.' }),
+  withoutArchive: toggle({ description: 'Do without that archive, and lose what only it has.' }),
+  archiveKey,
+  archive: url({ description: "The new cluster's own archive, with the same key." }),
+  archiveDays: archiveOptions.archiveDays,
+  archiveTiering: archiveOptions.archiveTiering,
   allowBuffered,
   json,
 };
 
-function printPlan({ survivors, chosen, missing, snapshot, through, lost, packs, confirmation }: RecoveryPlan): void {
+function printArchive({ archive, through }: RecoveryPlan): void {
+  if (archive === null) {
+    print('no archive would be used; if the cluster had one, --from-archive names it');
+    return;
+  }
+  print(`the archive ${archive.url} would be used; it ends at entry ${archive.lastIndex}`);
+  for (const fault of archive.faults) print(fault);
+  if (archive.lastIndex > through.index)
+    print(`its entries after ${through.index} cannot be reached, and would be lost`);
+  if (archive.packs > 0) print(`${archive.packs} packs that no disk has would be taken from it`);
+}
+
+function printPlan(plan: RecoveryPlan): void {
+  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, packs, confirmation } = plan;
   print(
     formatTable([
       ['scribe', 'directory', 'term', 'tail', 'committed', 'damaged'],
@@ -43,37 +60,29 @@ function printPlan({ survivors, chosen, missing, snapshot, through, lost, packs,
       ]),
     ]),
   );
-  const { identity, commit, tail } = chosen;
+  const { identity, tail } = chosen;
   print(`lost: ${lost.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ') || 'no scribe'}`);
+  printArchive(plan);
   const start = snapshot?.snapshot.id.index ?? 0;
   if (snapshot !== null) print(`a snapshot of entries 1 to ${start} would be taken from ${snapshot.directory}`);
   const entries =
     through.index === start ? 'which has no entries after it' : `entries ${start + 1} to ${through.index}`;
-  print(`the log of ${identity.scribeId} would be gone on with, ${entries}`);
+  print(`the log of ${isBeyondChosen ? 'the archive' : identity.scribeId} would be gone on with, ${entries}`);
   for (const { index, term, knownBy } of missing)
     print(
       `entry ${index} of term ${term}, which ${knownBy} knows to be committed, is not in it; to go on with the log of ${knownBy}, name that directory alone`,
     );
-  if (through.index < tail.index)
+  if (!isBeyondChosen && through.index < tail.index)
     print(
       `none of the disks can read entry ${through.index + 1}: it would be lost, and all behind it to ${tail.index}`,
     );
-  if (through.index > commit.index)
-    print(`entries ${commit.index + 1} to ${through.index} are kept; whether they were committed is not known here`);
-  if (packs.found > 0) print(`${packs.found} packs would be copied; a block that no disk can read stays unreadable`);
-  if (packs.lost > 0) print(`${packs.lost} packs are on none of the disks: reads of their records would fail`);
-  if (packs.cold !== undefined) print(`${packs.cold} packs are only in the archive: reads of their records would fail`);
+  if (through.index > committed)
+    print(`entries ${committed + 1} to ${through.index} are kept; whether they were committed is not known here`);
+  if (packs.found > 0) print(`${packs.found} packs would be copied; a block that nobody can read stays unreadable`);
+  if (packs.lost > 0) print(`${packs.lost} packs have no copy left: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
   print('to do it: --into DIR, and as confirmations');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
-}
-
-function onlyInArchive({ packs, configuration }: RecoveryPlan): ScriptoriumError {
-  const url = configuration.configuration.archive?.url;
-  return new ScriptoriumError(
-    'CHANGE_REFUSED',
-    `${packs.cold} packs of named logs are only in the archive ${url}: restore with \`init --from ${url}\`; if the archive is lost too, add --without-cold-records`,
-  );
 }
 
 export const unsafeRecover = defineCommand({
@@ -81,12 +90,25 @@ export const unsafeRecover = defineCommand({
   summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
   examples: ['--from data/a'],
   options,
-  async run({ from, into, confirmCluster, confirmPlan, withoutColdRecords, allowBuffered: buffered, json: asJson }) {
+  async run(settings) {
+    const {
+      from,
+      into,
+      confirmCluster,
+      confirmPlan,
+      fromArchive,
+      withoutArchive,
+      allowBuffered: buffered,
+      json: asJson,
+    } = settings;
+    if (withoutArchive && fromArchive !== undefined)
+      throw badOption('--from-archive and --without-archive exclude each other');
     if (from.length === 0) throw badOption('--from is needed, once for each scribe that is left');
     const given = [into, confirmCluster, confirmPlan].filter((it) => it !== undefined).length;
     if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan go together');
-    const plan = await planRecovery(from, buffered);
-    if (plan.packs.cold !== undefined && !withoutColdRecords) throw onlyInArchive(plan);
+    const { wanted: own } = await readArchiveOptions(archiveIn(settings));
+    const reading = { keyFile: settings.archiveKey, progress: stepProgress() };
+    const plan = await planRecovery(from, buffered, { ...reading, archiveUrl: withoutArchive ? null : fromArchive });
     if (into === undefined) {
       if (asJson) printJson(plan);
       else printPlan(plan);
@@ -95,7 +117,9 @@ export const unsafeRecover = defineCommand({
     if (confirmCluster !== plan.chosen.identity.clusterId)
       throw badOption(`--confirm-cluster: the directories are of cluster ${plan.chosen.identity.clusterId}`);
     if (confirmPlan !== plan.confirmation) throw badOption('--confirm-plan: what is found is not what was confirmed');
-    const file = await recover(plan, into, buffered, packProgress('copied'));
+    const file = await recover(plan, into, buffered, { ...reading, own: own ?? undefined });
+    if (own === null && plan.archive !== null)
+      note('the new cluster is not archived until its workers are started with --archive');
     if (asJson) printJson(file);
     else print(`made cluster ${file.clusterId} in ${into}; start its scribe, and workers with its cluster.json`);
     return EXIT.done;

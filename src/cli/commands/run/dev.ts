@@ -3,12 +3,13 @@
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { awaitLeader, type Replay } from '../../../net/rpc/status-queries.ts';
 import { bundleModule } from '../../../node/machine/bundle.ts';
 import { runtimeOf } from '../../../node/machine/code.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { whyNotEmptyStart } from '../../../ops/bootstrap/earlier-clusters.ts';
 import { Reloader } from '../../../ops/operator/control/reload.ts';
 import {
   clusterFileIn,
@@ -23,7 +24,7 @@ import { badOption, directoryPath, integer, type Settings } from '../../options/
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
-import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
+import { archiveIn, archiveOptions, startEmptyBeside } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../services/redis/options.ts';
 import { httpOptions } from '../../services/streams/options.ts';
 
@@ -57,6 +58,7 @@ const options = {
     unit: 'MiB',
   }),
   ...archiveOptions,
+  startEmptyBeside,
   electionTimeoutMillis,
   heartbeatMillis,
   transport,
@@ -166,12 +168,15 @@ export const dev = defineCommand({
         '--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs, or a typed machine',
       );
     const { wanted } = await readArchiveOptions(archiveIn(settings));
+    const isNew = !existsSync(clusterFileIn(settings.dir));
+    const why = isNew && wanted !== null ? await whyNotEmptyStart(wanted.url, settings.startEmptyBeside) : null;
+    if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was made in ${settings.dir}: ${why}`);
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
     // One worker replays a log sooner than several that share the processors.
-    const atOnce = existsSync(clusterFileIn(dir)) ? 1 : workers;
+    const atOnce = isNew ? workers : 1;
     const cluster = await openLocalCluster({
       directory: dir,
       basePort,

@@ -13,6 +13,7 @@ import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
+import { archiveSource, startEmptyBeside } from '../../services/archive/options.ts';
 
 const parent: ParentCommand = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
 
@@ -58,9 +59,11 @@ const up = defineCommand({
       maximum: 65_534,
     }),
     sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.' }),
+    from: archiveSource({ description: 'Begin with the history in this archive or export, as the hosts reach it.' }),
+    startEmptyBeside,
     replace: sshNames({ description: 'Hosts whose disk is lost: each gets a new scribe in place of its old one.' }),
   },
-  async run({ ssh, dir, outDir, addresses, port, sshConfig, replace }) {
+  async run({ ssh, dir, outDir, addresses, port, sshConfig, from, startEmptyBeside: confirmed, replace }) {
     if (new Set(ssh).size < ssh.length) throw badOption('--ssh names a host twice');
     if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh names more than ${MAX_SCRIBES} hosts`);
     if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir needs an absolute path on the hosts');
@@ -71,6 +74,8 @@ const up = defineCommand({
       port,
       addresses,
       sshConfiguration: sshConfig === undefined ? undefined : resolve(sshConfig),
+      from,
+      startEmptyBeside: confirmed,
       replace,
       progress,
     });

@@ -50,7 +50,7 @@ import {
   reservedDescriptors,
   transport,
 } from '../../options/shared.ts';
-import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
+import { archiveIn, archiveOptions, startEmptyBeside } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
@@ -96,6 +96,7 @@ const options = {
     unit: 'hours',
   }),
   ...archiveOptions,
+  startEmptyBeside,
   maxBatchBytes: integer({
     description:
       'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
@@ -179,6 +180,8 @@ export const worker = defineCommand({
     reserveDescriptors(settings.reservedDescriptors ?? null);
     const { resp, http, admin, machine, machineOptions } = settings;
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
+    if (peers === null && settings.startEmptyBeside.length > 0)
+      throw badOption('--start-empty-beside goes with --peers');
     const byPeers = peers && (await import('../../by-peers.ts'));
     const id = settings.id ?? byPeers?.newWorkerId();
     if (id === undefined) throw badOption('--id is needed');

@@ -3,7 +3,16 @@
 import type { Until } from '../../../ops/archive/plan/restore.ts';
 import type { ArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
-import { filePath, integer, type Option, refuse, type Settings, text, url } from '../../options/options.ts';
+import {
+  clusterIdentifiers,
+  filePath,
+  integer,
+  type Option,
+  refuse,
+  type Settings,
+  text,
+  url,
+} from '../../options/options.ts';
 
 export const archiveOptions = {
   archive: url({
@@ -31,6 +40,10 @@ export const archiveIn = ({
   keyFile: archiveKey,
   retentionDays: archiveDays,
   tiering: archiveTiering === undefined ? undefined : archiveTiering === 'on',
+});
+
+export const startEmptyBeside = clusterIdentifiers({
+  description: 'Let a cluster that forms itself begin empty, although its archive has the histories of these clusters.',
 });
 
 /** The archive that a command reads. */

@@ -170,7 +170,7 @@ const WARM_SHARE = 0.5;
  * Decides where a restore puts the packs of named logs, which may be more than the new disks hold. True if the packs go
  * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
  */
-async function goCold(packBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
+export async function goCold(packBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
   if (packBytes === 0) return false;
   const spaceBytes = await spaceOfEach(homes);
   if (hasTiering) return packBytes > WARM_SHARE * spaceBytes;

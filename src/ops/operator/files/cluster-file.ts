@@ -150,6 +150,9 @@ export const contactsOf = ({ contacts = [], scribes }: ClusterFile): readonly st
   ...new Set([...contacts, ...scribes.map(({ address }) => address)]),
 ];
 
+export const replaceClusterFile = (path: string, file: ClusterFile): Promise<void> =>
+  replaceFile(path, print(parseCluster(file, 'file')));
+
 export async function writeContacts(path: string, contacts: readonly string[]): Promise<void> {
   await replaceFile(path, print({ ...(await readClusterFile(path)), contacts }));
 }

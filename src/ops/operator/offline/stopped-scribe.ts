@@ -73,22 +73,25 @@ export class StoppedScribe {
   }
 
   /**
-   * Its packs, with the bodies up to entry `through` that only its log knows of. They must be committed, or in the log of
-   * `chosen`.
+   * Its packs, with the bodies up to entry `through` that only its log knows of. They must be committed, or lead up to
+   * one of the entries `kept`.
    */
-  async packs(through: number, chosen: StoppedScribe): Promise<BlobFiles> {
+  async packs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const [{ journal }, { files }] = [this.#opened, this.#objects];
     const own = journal.sublog(CLUSTER_SUBLOG);
-    const covered = [...this.snapshots.map(({ snapshot }) => snapshot.id), chosen.log.logStart];
-    const committed = Math.max(
-      0,
-      ...[own.commitHint, ...covered].filter((id) => holds(own, id)).map(({ index }) => index),
-    );
-    const after = (index: number) => journal.findBulk(CLUSTER_SUBLOG, index + 1, through)?.index;
+    const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
+    // One leader has written all entries of a term. So if one is kept, the earlier ones of that term are too, with all before them.
+    const lastShared = ({ index, term }: EntryId): number => {
+      const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
+      const shared = { index: Math.min(index, next - 1), term };
+      return holds(own, shared) ? shared.index : 0;
+    };
+    const end = Math.min(through, Math.max(...known.map(lastShared)));
+    const after = (index: number) => journal.findBulk(CLUSTER_SUBLOG, index + 1, end)?.index;
     for (let index = after(0); index !== undefined; index = after(index)) {
       const bulk = await bulkAt(journal, index);
       if (typeof bulk === 'string' || bulk.kind !== 'body' || bulk.run.blocks === 0) continue;
-      if (index <= committed || holds(chosen.log, { index, term: bulk.term })) files.addRun(bulk.run);
+      files.addRun(bulk.run);
     }
     return files;
   }

@@ -1,122 +1,87 @@
-/** The most complete log of several stopped scribes. What one disk cannot read is taken from another disk. */
+/** The log of one of several stopped scribes. What one disk cannot read is taken from another disk. */
 
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { type EntryId, type LoggedConfiguration, ORIGIN } from '../../../core/types.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
+import type { Batch, Configuration, EntryId } from '../../../core/types.ts';
 import { decodeBatches } from '../../../wire/batch/batch.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
-import { idOfSnapshot } from '../../../wire/objects.ts';
-import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type StoppedScribe, termAt } from './stopped-scribe.ts';
 
 const READ_BYTES = 1024 * 1024;
 
-/** A snapshot, and the directory of the scribe that has it. */
-export interface SurvivingSnapshot {
+/** A snapshot, and the directory of the scribe that has it, or the URL of the archive. */
+export interface SurvivingSnapshot extends SnapshotSource {
   readonly directory: string;
-  readonly snapshot: Snapshot;
 }
 
 export class SurvivingLog {
-  readonly #best: StoppedScribe;
+  readonly scribe: StoppedScribe;
   readonly #others: readonly StoppedScribe[];
 
-  constructor(best: StoppedScribe, others: readonly StoppedScribe[]) {
-    this.#best = best;
+  constructor(scribe: StoppedScribe, others: readonly StoppedScribe[]) {
+    this.scribe = scribe;
     this.#others = others;
   }
 
   get tail(): EntryId {
-    return this.#best.log.tail;
+    return this.scribe.log.tail;
+  }
+
+  /** The newest entry that this scribe knows to be committed. Dropped entries were. */
+  get commit(): EntryId {
+    const { commitHint, logStart } = this.scribe.log;
+    return commitHint.index < logStart.index ? logStart : commitHint;
+  }
+
+  /** True if the log has this entry, or begins after it. */
+  has({ index, term }: EntryId): boolean {
+    return termAt(this.scribe.log, index) === term;
   }
 
   /** True if this committed entry is in the log, or was dropped from its start. */
-  holds({ index, term }: EntryId): boolean {
-    const { log } = this.#best;
-    return index < log.logStart.index || termAt(log, index) === term;
+  holds(id: EntryId): boolean {
+    return id.index < this.scribe.log.logStart.index || this.has(id);
   }
 
   /**
    * Finds the newest snapshot after which the log goes on, on one disk or pieced together. Reads it to see that it is whole. Returns null
-   * if there is none, and throws CORRUPT if the log needs one, because its start was dropped.
+   * if there is none.
    */
   async snapshot(): Promise<SurvivingSnapshot | null> {
-    const { logStart } = this.#best.log;
-    const all = [this.#best, ...this.#others];
+    const { logStart } = this.scribe.log;
+    const all = [this.scribe, ...this.#others];
     const candidates = [
       ...all.flatMap(({ directory, snapshots }) => snapshots.map((source) => ({ directory, source }))),
       ...all.flatMap((one) => one.snapshotsWith(all).map((source) => ({ directory: one.directory, source }))),
     ]
       .filter(({ source: { snapshot } }) => snapshot.id.index >= logStart.index && this.holds(snapshot.id))
       .toSorted((left, right) => right.source.snapshot.id.index - left.source.snapshot.id.index);
-    for (const { directory, source } of candidates)
-      if (await isReadable(source)) return { directory, snapshot: source.snapshot };
-    if (logStart.index === 0) return null;
-    throw new ScriptoriumError(
-      'CORRUPT',
-      `the log in ${this.#best.directory} begins after entry ${logStart.index}, and none of these disks can read a snapshot ` +
-        'of what was before; name a directory that has one, or the others without this one',
-    );
+    for (const { directory, source } of candidates) if (await isReadable(source)) return { directory, ...source };
+    return null;
   }
 
-  /** Returns a snapshot that `snapshot` has found. */
-  source({ directory, snapshot }: SurvivingSnapshot): SnapshotSource | undefined {
-    const all = [this.#best, ...this.#others];
-    const sources = all.find((one) => one.directory === directory)?.snapshotsWith(all);
-    return sources?.find((source) => idOfSnapshot(source.snapshot) === idOfSnapshot(snapshot));
-  }
-
-  /** Read consecutive whole batches, starting at entry `index`. Throws CORRUPT if no disk can read the first batch. */
-  async read(index: number): Promise<Uint8Array> {
-    try {
-      return await this.#best.read(index, READ_BYTES);
-    } catch (error) {
-      if (!isCorrupt(error)) throw error;
-      return await this.#readElsewhere(index, error);
-    }
-  }
-
-  /** Returns the last entry up to which the log is readable after `start`. Reads all these entries to find it. */
-  async readable(start: EntryId): Promise<EntryId> {
-    const { tail } = this;
-    let last = start;
-    while (last.index < tail.index) {
-      try {
-        for (const { firstIndex, count, term } of decodeBatches(await this.read(last.index + 1)))
-          last = { index: firstIndex + count - 1, term };
-      } catch (error) {
-        if (isCorrupt(error)) break;
-        throw error;
-      }
-    }
-    return last;
-  }
-
-  /**
-   * Returns the newest configuration up to entry `through`, or null. It is in the log after the snapshot, where the entries
-   * must be readable, or in the snapshot.
-   */
-  async configuration(through: EntryId, snapshot: Snapshot | null): Promise<LoggedConfiguration | null> {
-    const { index: start } = snapshot?.id ?? ORIGIN;
-    const index = this.#best.log.configurations.findLast((at) => at > start && at <= through.index);
-    if (index === undefined) return snapshot?.configuration ?? null;
-    const [batch] = decodeBatches(await this.read(index));
-    if (batch?.configuration === undefined) return null;
-    return { id: { index: batch.firstIndex, term: batch.term }, configuration: batch.configuration };
-  }
-
-  /** Read one batch from another scribe's disk. Read only one, because later batches there may differ from our log. */
-  async #readElsewhere(index: number, cause: unknown): Promise<Uint8Array> {
-    const term = termAt(this.#best.log, index);
-    for (const scribe of this.#others) {
-      // Use only a copy with the same term: entries with the same index and term are identical in every log.
+  /** Consecutive whole batches from entry `index` on; none if the log lacks it, or no disk can read it. */
+  async read(index: number, maxBytes = READ_BYTES): Promise<readonly Batch[]> {
+    const term = termAt(this.scribe.log, index);
+    if (term === undefined) return [];
+    for (const scribe of [this.scribe, ...this.#others]) {
+      // Entries with the same index and term are identical in every log. Later ones may differ, so another disk gives one batch.
       if (termAt(scribe.log, index) !== term || index <= scribe.log.logStart.index) continue;
       try {
-        return await scribe.read(index, 1);
+        return decodeBatches(await scribe.read(index, scribe === this.scribe ? maxBytes : 1));
       } catch (error) {
         if (!isCorrupt(error)) throw error;
       }
     }
-    throw new ScriptoriumError('CORRUPT', `none of these disks can read entry ${index}`, { cause });
+    return [];
+  }
+
+  /** The newest configuration that can be read, in the log or else in a snapshot. */
+  async configuration(): Promise<Configuration | undefined> {
+    for (const index of this.scribe.log.configurations.toReversed()) {
+      const [batch] = await this.read(index, 1);
+      if (batch !== undefined) return batch.configuration;
+    }
+    return this.scribe.snapshotsWith(this.#others)[0]?.snapshot.configuration.configuration;
   }
 }
 

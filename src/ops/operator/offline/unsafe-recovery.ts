@@ -1,41 +1,47 @@
 /**
- * Recovery after the permanent loss of a quorum: copies the best surviving log, without changing it, to a new cluster
- * with one scribe. If there is a snapshot, the copy begins with the newest one. Entries that only lost scribes held are
- * gone. The new cluster has a new id, so that no old server can join (R26), and a higher term than all survivors (R1).
- * Its log ends before the first unreadable entry (R31).
+ * Recovery after the permanent loss of a quorum: copies what the surviving disks and the archive have, without changing them, to
+ * a new cluster with one scribe. Entries that only lost scribes held are gone. The new cluster has a new id, so that no old
+ * server can join (R26), and a higher term than all survivors (R1). Its log ends before the first unreadable entry (R31).
  */
 
 import { createHash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { rmdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import type { MissingEntry } from '../../../core/effects.ts';
 import { withoutArchive } from '../../../core/membership.ts';
 import { isCommitQuorum, isVoteQuorum, membersOf, votersOf } from '../../../core/quorum.ts';
 import {
+  type ArchiveSetting,
   type Configuration,
   compareIds,
   type EntryId,
   type LoggedConfiguration,
-  ORIGIN,
   type ScribeMember,
   type StorageUuid,
 } from '../../../core/types.ts';
+import { readBlob } from '../../../net/rpc/blobs.ts';
 import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
-import { Journal } from '../../../storage/journal.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
 import type { JournalIdentity } from '../../../storage/journal-types.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
-import { decodeBatches, encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
-import type { PackProgress } from '../../../wire/pack.ts';
+import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
+import { piecesOf } from '../../../wire/blob.ts';
 import { inOldestProtocol } from '../../../wire/protocols.ts';
+import { readKeyFile } from '../../archive/key-file.ts';
+import { openArchive, openOwnArchive } from '../archive/open.ts';
+import { hasBundle } from '../archive/reading.ts';
+import { goCold } from '../archive/restore.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
-import { makeDirectory } from '../files/directories.ts';
+import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { indexLeap, leapBatches } from './index-leap.ts';
+import { NewScribes } from './new-scribes.ts';
 import { OfflineJournal } from './offline-journal.ts';
-import { copyPacks, survivingPacks } from './offline-packs.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
+import { type Progress, SurvivingArchive } from './surviving-archive.ts';
+import { SurvivingHistory } from './surviving-history.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
 
 /** What the directory of a stopped scribe contains. */
@@ -57,73 +63,180 @@ export interface RecoveryPlan {
   /** Committed entries that the recovered log lacks, probably because a disk was restored from an old copy (R31). */
   readonly missing: readonly MissingEntry[];
   /** The snapshot that stands for the start of the recovered log; null if the log has its first entry. */
-  readonly snapshot: SurvivingSnapshot | null;
-  /** The last log entry to keep. After this entry, the log ends or has an entry that no disk can read. */
+  readonly snapshot: Omit<SurvivingSnapshot, 'blocks'> | null;
+  /** The last log entry to keep. After this entry, the log ends or has an entry that nobody can read. */
   readonly through: EntryId;
+  /** True if the archive has entries that the log of `chosen` lacks. */
+  readonly isBeyondChosen: boolean;
+  /** The entries up to this index are known to be committed. */
+  readonly committed: number;
+  /** Null if none is used. */
+  readonly archive: {
+    readonly url: string;
+    /** The last entry of which it has any trace. */
+    readonly lastIndex: number;
+    /** Number of packs that only the archive has. */
+    readonly packs: number;
+    /** Its damaged or missing snapshots and segments. */
+    readonly faults: readonly string[];
+  } | null;
   /** The newest cluster configuration (scribes and quorum sizes) in the recovered part of the log. */
   readonly configuration: LoggedConfiguration;
   /** The address of the scribe whose log is recovered. The recovered cluster starts with one scribe at this address. */
   readonly address: string;
   /** Scribes that the recovery treats as lost, because the operator did not specify their data directories. */
   readonly lost: readonly ScribeMember[];
-  /** Numbers of packs that are copied, and of those that are known to be needed and are on none of the disks. */
-  readonly packs: {
-    readonly found: number;
-    readonly lost: number;
-    /** Further packs that are only in the archive, if any. They are not copied. */
-    readonly cold?: number;
-  };
+  /** Numbers of packs that are copied, and of those that are known to be needed and are nowhere. */
+  readonly packs: { readonly found: number; readonly lost: number };
+  readonly packBytes: number;
   /** Hash of all other fields of this plan. The operator confirms the hash, so a changed plan is never carried out. */
   readonly confirmation: string;
 }
 
+export interface PlanOptions {
+  /** Where the archive of the lost cluster is; null to do without it. Default: where the surviving log says. */
+  readonly archiveUrl?: string | null | undefined;
+  readonly keyFile?: string | undefined;
+  readonly progress?: Progress;
+}
+
+export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
+  /** The archive that the new cluster begins with, under the same key. With tiering, it takes cold packs that the disk cannot. */
+  readonly own?: ArchiveSetting | undefined;
+}
+
+/** What is left of a cluster, opened for reading. */
+interface Remains {
+  /** In the order of the directories. */
+  readonly logs: readonly SurvivingLog[];
+  readonly best: SurvivingLog;
+  readonly history: SurvivingHistory;
+}
+
 /**
- * Plans how to recover a cluster from the data directories of its surviving scribes. Does not change their logs.
+ * Plans how to recover a cluster from the data directories of its surviving scribes and its archive. Changes neither.
  * Rejects with CHANGE_REFUSED if the survivors are a quorum with a complete log and so need no recovery, if a scribe
  * still runs, or if the best log belongs to a scribe without a vote. Rejects with BAD_OPTION if two directories are
- * copies of one disk, and with CORRUPT if the start of the best log was dropped and its snapshot cannot be read. Other
- * errors, such as LOCKED, mean that a directory cannot be used.
+ * copies of one disk, and with CORRUPT if the start of the best log was dropped and no snapshot can be read. Other
+ * errors, such as LOCKED or STORE_FAILED, mean that a directory or the archive cannot be used.
  */
-export async function planRecovery(directories: readonly string[], allowBuffered: boolean): Promise<RecoveryPlan> {
+export function planRecovery(
+  directories: readonly string[],
+  allowBuffered: boolean,
+  options: PlanOptions = {},
+): Promise<RecoveryPlan> {
+  return withRemains(directories, allowBuffered, options, async ({ logs, best, history }) => {
+    const [survivors, chosen] = [logs.map(inspect), inspect(best)];
+    const missing = survivors
+      .filter(({ commit }) => !best.holds(commit))
+      .map(({ commit, identity }) => ({ ...commit, knownBy: identity.scribeId }));
+    for await (const _ of history.read());
+    const { start, last: through, configuration, archive } = history;
+    if (through.index < best.scribe.log.logStart.index) throw noSnapshot(best);
+    if (configuration === null)
+      throw new ScriptoriumError('NOT_FORMATTED', `${chosen.directory} holds no members of a cluster that can be read`);
+    const isHere = (uuid: StorageUuid): boolean => survivors.some(({ identity }) => identity.storageUuid === uuid);
+    const { configuration: numbers } = configuration;
+    const isBeyondChosen = !best.has(through);
+    const isQuorum = isVoteQuorum(numbers, isHere) && isCommitQuorum(numbers, isHere);
+    if (isQuorum && missing.length === 0 && !isBeyondChosen && (await isWhole(best)))
+      throw refusal('these directories are a quorum: nothing is lost, start their scribes');
+    // The scribe may have been removed by an entry that only the archive has.
+    const address = voterAddress(chosen, (isBeyondChosen && (await best.configuration())) || numbers);
+    await refuseRunning(membersOf(numbers), chosen.identity.clusterId);
+    const { archived, bytes, ...packs } = await countPacks(history, options.progress);
+    const found = {
+      survivors,
+      chosen,
+      missing,
+      snapshot: start && { directory: start.directory, snapshot: start.snapshot },
+      through,
+      isBeyondChosen,
+      committed: Math.max(history.committed, chosen.commit.index),
+      archive: archive && {
+        url: archive.url,
+        lastIndex: archive.end.index,
+        packs: archived,
+        faults: [...archive.faults],
+      },
+      configuration,
+      address,
+      lost: membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid)),
+      packs,
+      packBytes: bytes,
+    };
+    const confirmation = createHash('sha256').update(JSON.stringify(found)).digest('hex').slice(0, 12);
+    return { ...found, confirmation };
+  });
+}
+
+async function withRemains<T>(
+  directories: readonly string[],
+  allowBuffered: boolean,
+  { archiveUrl, keyFile, progress = () => {} }: PlanOptions,
+  use: (remains: Remains) => Promise<T>,
+): Promise<T> {
   if (new Set(directories.map((directory) => resolve(directory))).size < directories.length)
     throw new ScriptoriumError('BAD_OPTION', 'a directory is named twice');
   return await OfflineJournal.withAll(directories, allowBuffered, async (opened) => {
     const scribes = await Promise.all(opened.map(StoppedScribe.of));
-    const survivors = scribes.map(inspect);
-    const chosen = best(survivors, scribes);
-    const { clusterId } = chosen.identity;
-    if (survivors.some(({ identity }) => identity.clusterId !== clusterId))
+    const othersOf = (scribe: StoppedScribe) => scribes.filter((other) => other !== scribe);
+    const logs = scribes.map((scribe) => new SurvivingLog(scribe, othersOf(scribe)));
+    const ranked = bestFirst(logs);
+    const [best] = ranked;
+    const { clusterId } = best.scribe.identity;
+    if (scribes.some(({ identity }) => identity.clusterId !== clusterId))
       throw new ScriptoriumError('WRONG_CLUSTER', 'the directories are of different clusters');
-    const log = logOf(chosen, scribes);
-    const missing = survivors
-      .filter(({ commit }) => !log.holds(commit))
-      .map(({ commit, identity }) => ({ ...commit, knownBy: identity.scribeId }));
-    const snapshot = await log.snapshot();
-    const through = await log.readable(snapshot?.snapshot.id ?? ORIGIN);
-    const configuration = await log.configuration(through, snapshot?.snapshot ?? null);
-    if (configuration === null)
-      throw new ScriptoriumError('NOT_FORMATTED', `${chosen.directory} holds no members of a cluster that can be read`);
-    const uuids = new Set(survivors.map(({ identity }) => identity.storageUuid));
-    if (uuids.size < survivors.length)
+    if (new Set(scribes.map(({ identity }) => identity.storageUuid)).size < scribes.length)
       throw new ScriptoriumError('BAD_OPTION', 'two of the directories are copies of one disk; name the newer one');
-    const isHere = (uuid: StorageUuid): boolean => uuids.has(uuid);
-    const { configuration: numbers } = configuration;
-    const isQuorum = isVoteQuorum(numbers, isHere) && isCommitQuorum(numbers, isHere);
-    if (isQuorum && missing.length === 0 && compareIds(through, chosen.tail) === 0)
-      throw refusal('these directories are a quorum: nothing is lost, start their scribes');
-    const address = voterAddress(chosen, numbers);
-    await refuseRunning(membersOf(numbers), clusterId);
-    const lost = membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid));
-    const surviving = await survivingPacks(scribes, chosen, through.index, numbers.coldThrough);
-    const packs = {
-      found: surviving.packs.length,
-      lost: surviving.lost,
-      ...(surviving.cold > 0 && { cold: surviving.cold }),
-    };
-    const found = { survivors, chosen, missing, snapshot, through, configuration, address, lost, packs };
-    const confirmation = createHash('sha256').update(JSON.stringify(found)).digest('hex').slice(0, 12);
-    return { ...found, confirmation };
+    const url = archiveUrl === undefined ? (await best.configuration())?.archive?.url : archiveUrl;
+    const archive = url == null ? null : await openArchive({ url, keyFile, clusterId }).catch(unusable);
+    try {
+      const surviving = archive && (await SurvivingArchive.of(archive, progress).catch(unusable));
+      return await use({ logs, best, history: new SurvivingHistory(ranked, await best.snapshot(), surviving) });
+    } finally {
+      archive?.close();
+    }
   });
+}
+
+/** The archive may have acknowledged entries that no disk has, so only the operator may decide to do without it. */
+function unusable(cause: unknown): never {
+  if (!isScriptoriumError(cause)) throw cause;
+  const remedy = 'if it has moved, give --from-archive; if it is lost for ever, --without-archive';
+  const message = `the archive cannot be used, so nothing was made: ${cause.message}; ${remedy}`;
+  throw new ScriptoriumError(cause.code, message, { cause, outcome: 'not-executed' });
+}
+
+const noSnapshot = ({ scribe: { directory, log } }: SurvivingLog): ScriptoriumError =>
+  new ScriptoriumError(
+    'CORRUPT',
+    `the log in ${directory} begins after entry ${log.logStart.index}, and none of these disks can read a snapshot ` +
+      'of what was before; name a directory that has one, or the others without this one',
+  );
+
+/** Whether the disks alone can read this log to its end. */
+async function isWhole(log: SurvivingLog): Promise<boolean> {
+  const history = new SurvivingHistory([log], await log.snapshot(), null);
+  for await (const _ of history.read());
+  return compareIds(history.last, log.tail) === 0;
+}
+
+/** Reads those that no disk has: the operator confirms what is lost, and a name in the archive proves nothing. */
+async function countPacks(history: SurvivingHistory, progress?: Progress) {
+  const packs = await history.packs();
+  const count = { found: 0, lost: 0, archived: 0, bytes: 0 };
+  let done = 0;
+  for (const [id, onDisks] of packs) {
+    const size = onDisks?.size ?? (await history.archive?.pack(id))?.length;
+    if (size !== undefined) {
+      count.found++;
+      count.bytes += size;
+      if (onDisks === null) count.archived++;
+    } else if (!history.hasInLog(id)) count.lost++;
+    progress?.('looking for the packs of named logs', ++done / packs.size);
+  }
+  return count;
 }
 
 function voterAddress({ identity, directory }: Survivor, configuration: Configuration): string {
@@ -157,9 +270,9 @@ export async function recover(
   plan: RecoveryPlan,
   into: string,
   allowBuffered: boolean,
-  progress?: PackProgress,
+  options: RecoverOptions = {},
 ): Promise<ClusterFile> {
-  const { identity, tail } = plan.chosen;
+  const { identity } = plan.chosen;
   const { scribeId } = identity;
   const member: ScribeMember = { scribeId, storageUuid: randomHex(16), address: plan.address };
   const file: ClusterFile = {
@@ -169,98 +282,127 @@ export async function recover(
     scribes: [member],
     recovered: { clusterId: identity.clusterId, storageUuid: identity.storageUuid, tail: plan.through },
   };
-  const directory = join(into, scribeId);
+  const home = { scribeId, directory: join(into, scribeId) };
+  const path = join(into, 'cluster.json');
+  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' }); // before hours of reading
   makeDirectory(into);
-  await Journal.format({
-    directory,
-    identity: { clusterId: file.clusterId, scribeId, storageUuid: member.storageUuid },
-    allowBuffered,
-  });
+  const sources = plan.survivors.map((survivor) => survivor.directory);
+  let isMade = false;
   try {
-    const sources = plan.survivors.map((survivor) => survivor.directory);
-    await OfflineJournal.withAll(sources, allowBuffered, async (opened) => {
-      const scribes = await Promise.all(opened.map(StoppedScribe.of));
-      const log = logOf(plan.chosen, scribes);
-      if (compareIds(log.tail, tail) !== 0)
-        throw refusal(`${plan.chosen.directory} has changed since it was looked at`);
-      await OfflineJournal.withAll([directory], allowBuffered, async ([target]) => {
-        // A bundle that no disk can read may still come from a worker that is started with it.
-        for (const scribe of scribes)
-          for (const bundle of await scribe.bundles(scribes)) await target!.storeBundle(bundle);
-        const { packs } = await survivingPacks(scribes, plan.chosen, plan.through.index);
-        await copyPacks(packs, directory, file.clusterId, progress);
-        await copy(log, plan, target!, file);
-      });
-    });
+    await withRemains(sources, allowBuffered, { ...options, archiveUrl: plan.archive?.url ?? null }, (remains) =>
+      NewScribes.make(file, [home], { allowBuffered }, async (target) => {
+        const isCold = await goCold(plan.packBytes, [home], options.own?.tiering === true);
+        const coldThrough = isCold ? (plan.configuration.configuration.coldThrough ?? 0) : 0;
+        const copying = { ...remains, ...options, plan, file, target, coldThrough };
+        await copyLog(copying);
+        await copyPacks(copying);
+        await appendOpening(copying);
+      }),
+    );
+    isMade = true;
     // Write the cluster file last, so that it exists only if the whole log was copied.
-    await writeClusterFile(join(into, 'cluster.json'), file);
+    await writeClusterFile(path, file);
   } catch (error) {
-    await rm(directory, { recursive: true });
+    if (isMade) await emptyDirectory(home.directory);
+    await rmdir(home.directory).catch(() => {}); // it may be a mount point, or hold somebody's data
     throw error;
   }
   return file;
 }
 
-/**
- * Copies the snapshot and the old log. Then appends a configuration that makes the new scribe the only member, and no-ops that
- * use up the indexes of all entries that may be lost. The new cluster has no archive, so nothing in it names one.
- */
-async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJournal, file: ClusterFile): Promise<void> {
-  const { snapshot, through, survivors } = plan;
-  const source = snapshot && log.source(snapshot);
-  if (source === undefined) throw refusal(`${snapshot?.directory} has changed since it was looked at`);
-  if (source !== null) {
-    const { id, configuration } = source.snapshot.configuration;
+interface Copying extends Remains, RecoverOptions {
+  readonly plan: RecoveryPlan;
+  readonly file: ClusterFile;
+  readonly target: NewScribes;
+  /** The packs up to this id go to the new cluster's archive. */
+  readonly coldThrough: number;
+}
+
+const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since it was looked at');
+
+/** Copies the snapshot, the old log and their code. Nothing in the copy names the old archive. */
+async function copyLog({ logs, history, plan, target }: Copying): Promise<void> {
+  const { start, archive } = history;
+  const codes = [start?.snapshot.code];
+  target.enterTerm(nextTerm(plan));
+  if (start !== null) {
+    const { id, configuration } = start.snapshot.configuration;
     const kept = { id, configuration: withoutArchive(configuration) };
-    await target.beginWith({ ...source, snapshot: { ...source.snapshot, configuration: kept } });
+    await target.beginWith({ ...start, snapshot: { ...start.snapshot, configuration: kept } });
   }
-  const start = source?.snapshot ?? { id: ORIGIN, timestampMillis: 0 };
-  let writtenMillis = start.timestampMillis;
-  for (let index = start.id.index + 1; index <= through.index; ) {
-    let ticket = 0;
-    for (const batch of decodeBatches(await log.read(index))) {
-      if (batch.firstIndex > through.index) break;
-      ticket = target.journal.append(inOldestProtocol(batch).bytes);
-      index = batch.firstIndex + batch.count;
-      writtenMillis = batch.timestampMillis;
+  for await (const batches of history.read()) {
+    await target.append(batches.map(inOldestProtocol));
+    codes.push(...batches.flatMap(({ swap }) => swap?.to ?? []));
+  }
+  if (compareIds(history.last, plan.through) !== 0) throw changed();
+  // A bundle that nobody can read may still come from a worker that is started with it.
+  const scribes = logs.map(({ scribe }) => scribe);
+  for (const scribe of scribes) for (const bundle of await scribe.bundles(scribes)) await target.storeBundle(bundle);
+  for (const hash of new Set(codes.filter(hasBundle).map((code) => code.hash))) {
+    const bundle = await archive?.bundle(hash);
+    if (bundle != null) await target.storeBundle(bundle);
+  }
+}
+
+/** The archive's copy comes first: it is whole or not there, while a disk may have only a part. */
+async function copyPacks({ history, plan, file, target, own, keyFile, coldThrough, progress }: Copying): Promise<void> {
+  const packs = await history.packs();
+  const cold =
+    own && openOwnArchive(own.url, file.clusterId, keyFile === undefined ? null : await readKeyFile(keyFile));
+  let [done, lost] = [0, 0];
+  try {
+    for (const [id, onDisks] of packs) {
+      const bytes = (await history.archive?.pack(id)) ?? null;
+      if (bytes !== null && cold !== undefined && id <= coldThrough) await cold.putPack(id, [bytes]);
+      else if (bytes !== null) await target.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
+      else if (onDisks !== null) {
+        // A block that none of the disks can read stays unreadable; the others are saved.
+        const { size, sources } = onDisks;
+        await target.storePack({ id, size, pieces: () => readBlob(sources, id, size, { onLost() {} }) });
+      } else if (!history.hasInLog(id) && ++lost > plan.packs.lost) throw changed();
+      progress?.('copying the packs of named logs', ++done / packs.size);
     }
-    await target.durable(ticket);
+  } finally {
+    cold?.close();
   }
-  const term = Math.max(through.term, ...survivors.map((survivor) => survivor.term)) + 1;
-  target.journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null });
-  const place = { term, firstIndex: through.index + 1, timestampMillis: Math.max(file.createdMillis, writtenMillis) };
-  const batch = encodeConfigurationBatch(place, { scribes: file.scribes });
-  let ticket = target.journal.append(batch.bytes);
-  const end = place.firstIndex + indexLeap(writtenMillis, file.createdMillis);
-  const mark = { lastIndex: through.index, holds: false };
-  for (const { bytes } of leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark))
-    ticket = target.journal.append(bytes);
-  await target.durable(ticket);
 }
 
-function inspect({ directory, identity, log, damage }: StoppedScribe): Survivor {
-  const { hardState, logStart, tail, commitHint } = log;
+const nextTerm = ({ through, survivors }: RecoveryPlan): number =>
+  Math.max(through.term, ...survivors.map(({ term }) => term)) + 1;
+
+/** A configuration that makes the new scribe the only member, and no-ops that use up the indexes of all entries that may be lost. */
+async function appendOpening({ history, plan, file, target, own, coldThrough }: Copying): Promise<void> {
+  const { last, millis, archive } = history;
+  const place = {
+    term: nextTerm(plan),
+    firstIndex: last.index + 1,
+    timestampMillis: Math.max(file.createdMillis, millis),
+  };
+  const configuration = {
+    scribes: file.scribes,
+    ...(own && { archive: own }),
+    ...(coldThrough > 0 && { coldThrough }),
+  };
+  const known = Math.max(last.index, archive?.end.index ?? 0, ...plan.survivors.map(({ tail }) => tail.index));
+  const end = known + 1 + indexLeap(millis, file.createdMillis);
+  const mark = { lastIndex: last.index, holds: false };
+  await target.append([encodeConfigurationBatch(place, configuration)]);
+  await target.append(leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark));
+}
+
+function inspect({ scribe: { directory, identity, log, damage }, tail, commit }: SurvivingLog): Survivor {
   const damaged = damage.reduce((sum, { from, to }) => sum + to - from + 1, 0);
-  // Dropped entries were committed.
-  const commit = commitHint.index < logStart.index ? logStart : commitHint;
-  return { directory, identity, term: hardState.term, tail, commit, damaged };
+  return { directory, identity, term: log.hardState.term, tail, commit, damaged };
 }
 
-/** Choose the most up-to-date log with all known committed entries. A disk restored to an old state may lack some. */
-function best(survivors: readonly Survivor[], scribes: readonly StoppedScribe[]): Survivor {
-  const byTail = survivors.toSorted((left, right) => compareIds(right.tail, left.tail));
+/** The best is the most up-to-date log with all known committed entries. A disk restored to an old state may lack some. */
+function bestFirst(logs: readonly SurvivingLog[]): [SurvivingLog, ...SurvivingLog[]] {
+  const byTail = logs.toSorted((left, right) => compareIds(right.tail, left.tail));
   const [first] = byTail;
   if (first === undefined) throw new ScriptoriumError('BAD_OPTION', 'at least one directory is needed');
   const { commit } = byTail.reduce((max, it) => (it.commit.index > max.commit.index ? it : max));
-  return byTail.find((it) => logOf(it, scribes).holds(commit)) ?? first;
-}
-
-function logOf({ directory }: Survivor, scribes: readonly StoppedScribe[]): SurvivingLog {
-  const chosen = scribes.find((it) => it.directory === directory)!;
-  return new SurvivingLog(
-    chosen,
-    scribes.filter((it) => it !== chosen),
-  );
+  const best = byTail.find((it) => it.holds(commit)) ?? first;
+  return [best, ...byTail.filter((it) => it !== best)];
 }
 
 const refusal = (why: string): ScriptoriumError => new ScriptoriumError('CHANGE_REFUSED', why);

@@ -28,6 +28,7 @@ const CALLED = {
   'ops/operator/monitor/overview.js': () => import('../../../../src/ops/operator/monitor/overview.ts'),
   'ops/operator/archive/restore.js': () => import('../../../../src/ops/operator/archive/restore.ts'),
   'ops/operator/archive/open.js': () => import('../../../../src/ops/operator/archive/open.ts'),
+  'ops/operator/offline/unsafe-recovery.js': () => import('../../../../src/ops/operator/offline/unsafe-recovery.ts'),
   'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
 };
 

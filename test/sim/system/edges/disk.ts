@@ -34,11 +34,12 @@ export class Disk {
   #end = { segment: 1, position: 0 };
   /** Bytes of records that were accepted and are not durable yet. */
   pendingBytes = 0;
-  capacityBytes = 2 ** 40;
+  capacityBytes: number;
   /** Milliseconds that each read and write takes longer. While this is infinite, none ends. */
   delayMillis = 0;
 
-  constructor(identity: JournalIdentity) {
+  constructor(identity: JournalIdentity, capacityBytes: number) {
+    this.capacityBytes = capacityBytes;
     this.identity = identity;
   }
 

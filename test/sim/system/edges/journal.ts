@@ -36,7 +36,7 @@ interface Formatted extends JournalIdentity {
 /** The calls of the addon that reach a disk. */
 export const journalsOf = (owner: Process): object => ({
   async format({ directory, clusterId, scribeId, storageUuid, genesis, hardState }: Formatted): Promise<void> {
-    const disk = new Disk({ clusterId, scribeId, storageUuid });
+    const disk = new Disk({ clusterId, scribeId, storageUuid }, owner.world.newDiskBytes);
     for (const batch of genesis.map(parse)) disk.durable.of(batch.sublog).append({ ...batch, isDurable: true });
     if (hardState !== undefined) disk.durable.of(hardState.sublog).hardState = { term: hardState.term, votedFor: null };
     owner.world.disks.set(directory, disk);

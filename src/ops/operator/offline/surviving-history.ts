@@ -1,0 +1,147 @@
+/**
+ * The longest history that the disks and the archive of a lost cluster yield together. It begins at the newest snapshot of either.
+ * All in the archive is committed, so its entries come first. The disks fill its holes and go on after its end, but only from an
+ * entry that they hold themselves: any other end of theirs was never committed.
+ */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import {
+  type Batch,
+  type EntryId,
+  type Index,
+  type LoggedConfiguration,
+  lastIndex,
+  ORIGIN,
+} from '../../../core/types.ts';
+import { ownDisk } from '../../../net/rpc/blobs.ts';
+import { type FoundPack, findPacks, newestCatalog } from '../../../net/rpc/packs.ts';
+import { deadBy, NO_CATALOG } from '../../../wire/pack.ts';
+import type { SurvivingArchive } from './surviving-archive.ts';
+import type { SurvivingLog, SurvivingSnapshot } from './surviving-log.ts';
+
+const firstOf = ({ firstIndex, term }: Batch): EntryId => ({ index: firstIndex, term });
+
+export class SurvivingHistory {
+  /** Null if the log begins with entry 1. */
+  readonly start: SurvivingSnapshot | null;
+  readonly archive: SurvivingArchive | null;
+  /** As far as `read` has come: the last entry, its time, and the newest configuration. */
+  last: EntryId;
+  millis: number;
+  configuration: LoggedConfiguration | null;
+  /** The last entry that came from a snapshot or the archive. */
+  committed: Index;
+  readonly #logs: readonly SurvivingLog[];
+  /** The last entry of each term, from the start on. */
+  readonly #termEnds = new Map<number, Index>();
+  /** The packs whose bodies are all in the entries that were read. */
+  readonly #loggedPacks = new Set<number>();
+
+  /** `logs`: the best first. `onDisks`: the newest snapshot after which that one goes on. */
+  constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
+    const archived = archive?.snapshot ? { directory: archive.url, ...archive.snapshot } : null;
+    this.start = (archived?.snapshot.id.index ?? 0) > (onDisks?.snapshot.id.index ?? 0) ? archived : onDisks;
+    this.archive = archive;
+    this.last = this.start?.snapshot.id ?? ORIGIN;
+    this.millis = this.start?.snapshot.timestampMillis ?? 0;
+    this.configuration = this.start?.snapshot.configuration ?? null;
+    this.committed = this.last.index;
+    this.#logs = logs;
+    this.#termEnds.set(this.last.term, this.last.index);
+  }
+
+  /** Yields the entries after the start; only once. Throws WRONG_CLUSTER if a disk and the archive have different histories. */
+  async *read(): AsyncGenerator<readonly Batch[], void> {
+    if (this.archive?.snapshot) this.#assertAgrees(this.archive.snapshot.snapshot.id);
+    for await (const { batches } of this.archive?.segments() ?? []) {
+      await this.#compare(batches);
+      yield* this.#fromDisks(batches[0]!.firstIndex - 1);
+      const fresh = batches.filter((batch) => lastIndex(batch) > this.last.index);
+      if (fresh.length === 0) continue;
+      if (!this.#leadsTo(firstOf(fresh[0]!))) break;
+      yield this.#taken(fresh);
+      this.committed = this.last.index;
+    }
+    yield* this.#fromDisks(Number.POSITIVE_INFINITY);
+  }
+
+  /** After `read`: the packs that the history may need, by their ids. Null: it is on none of the disks. */
+  async packs(): Promise<ReadonlyMap<number, FoundPack | null>> {
+    const { index } = this.last;
+    const committed = this.#logs.map(({ scribe }) => scribe.log.logStart);
+    const ends = [
+      this.start?.snapshot.id ?? ORIGIN,
+      ...[...this.#termEnds].map(([term, end]) => ({ index: end, term })),
+    ];
+    const lists = await Promise.all(
+      this.#logs.map(async ({ scribe }) => {
+        const files = await scribe.packs(index, [...committed, ...ends]);
+        return { holder: ownDisk(scribe.directory, files), catalog: files.catalog, packs: files.packs };
+      }),
+    );
+    const catalog = newestCatalog(lists.filter((list) => list.catalog.index <= index));
+    const [isDead, isDeadInArchive] = [deadBy(catalog), deadBy(this.archive?.snapshot?.packs ?? NO_CATALOG)];
+    const found = new Map(findPacks(lists, catalog).found.map((pack) => [pack.id, pack]));
+    const named = [...lists.flatMap((list) => list.catalog.live), ...((await this.archive?.packIds(index)) ?? [])];
+    const ids = [...found.keys(), ...named].filter((id) => id <= index && !isDead(id) && !isDeadInArchive(id));
+    return new Map(ids.sort((one, other) => one - other).map((id) => [id, found.get(id) ?? null]));
+  }
+
+  /** After `read`: true if a scribe finds this pack in the log, and so needs no copy. */
+  hasInLog(pack: number): boolean {
+    return this.#loggedPacks.has(pack);
+  }
+
+  async *#fromDisks(through: Index): AsyncGenerator<readonly Batch[], void> {
+    while (this.last.index < through) {
+      const log = this.#logs.find((one) => one.has(this.last));
+      const batches = (await log?.read(this.last.index + 1))?.filter((batch) => lastIndex(batch) <= through) ?? [];
+      if (batches.length === 0) return;
+      yield this.#taken(batches);
+    }
+  }
+
+  /** Whether the history so far is the one before this committed entry. What a disk has put into a hole may be another. */
+  #leadsTo(next: EntryId): boolean {
+    const { last } = this;
+    if (next.index !== last.index + 1 || next.term < last.term) return false;
+    if (last.index === this.committed || last.term === next.term) return true;
+    return this.#logs.some((log) => log.has(last) && (log.has(next) || log.commit.index >= last.index));
+  }
+
+  #taken(batches: readonly Batch[]): readonly Batch[] {
+    for (const batch of batches) {
+      const { term, configuration, kind, place } = batch;
+      [this.last, this.millis] = [{ index: lastIndex(batch), term }, batch.timestampMillis];
+      this.#termEnds.set(term, this.last.index);
+      if (configuration !== undefined) this.configuration = { id: firstOf(batch), configuration };
+      if (kind === 'body' && place?.offset === 0) this.#loggedPacks.add(place.pack);
+    }
+    return batches;
+  }
+
+  /** A copy of the cluster gives the same indexes and terms to other entries, so bytes are compared too. */
+  async #compare(archived: readonly Batch[]): Promise<void> {
+    for (const batch of archived) this.#assertAgrees(firstOf(batch));
+    for (const log of this.#logs) {
+      const shared = archived.findLast((batch) => log.has(firstOf(batch)));
+      if (shared === undefined) continue;
+      const [own] = await log.read(shared.firstIndex, 1);
+      if (own !== undefined && Buffer.compare(own.bytes, shared.bytes) !== 0)
+        throw this.#differs(log, shared.firstIndex);
+    }
+  }
+
+  #assertAgrees(archived: EntryId): void {
+    const other = this.#logs.find((log) => archived.index <= log.commit.index && !log.holds(archived));
+    if (other !== undefined) throw this.#differs(other, archived.index);
+  }
+
+  #differs({ scribe }: SurvivingLog, index: Index): ScriptoriumError {
+    return new ScriptoriumError(
+      'WRONG_CLUSTER',
+      `${scribe.directory} and ${this.archive?.url} differ at entry ${index}, as if one were of a copy of the cluster; ` +
+        'nothing was made; leave out that directory, or add --without-archive, or restore with `init --from`',
+    );
+  }
+}
