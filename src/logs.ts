@@ -13,9 +13,10 @@ export type {
   ReadOptions,
 } from './apps/logs/client/named-log.ts';
 export { type ListOptions, NamedLogs } from './apps/logs/client/named-logs.ts';
-export type { NamedRecord, PrefixFollowOptions, RecordId } from './apps/logs/client/prefix-follower.ts';
+export type { NamedRecord, PrefixFollowOptions } from './apps/logs/client/prefix-follower.ts';
 export type { LogsOptions } from './apps/logs/client/sender.ts';
 export { type DeadLetter, parseDeadLetter } from './apps/logs/format/dead-letter.ts';
+export type { RecordId, RecordPlace } from './apps/logs/format/epochs.ts';
 export type { GroupStatus } from './apps/logs/format/groups.ts';
 export type { Cursor, CursorMove } from './apps/logs/format/operations.ts';
 export type { LogRecord, LogStatus } from './apps/logs/format/queries.ts';

@@ -217,7 +217,7 @@ export const ERRORS = {
   LOG_DELETED: row(
     'not-executed',
     false,
-    'The named log was deleted under its reader; read it anew if it is made again.',
+    'The named log was deleted, or a restore has lost what was read of it; read it anew.',
   ),
   BEYOND_TAIL: row('not-executed', true, 'The entries asked for do not exist yet.'),
 

@@ -20,7 +20,7 @@ for (const format of FORMATS)
     const texts = ['a', '', '\ufeffü\r', '"\\\0', ...(format === 'lines' ? [] : ['two\nlines'])];
     const records = [...texts.map((text) => Buffer.from(text)), Buffer.from([0xff, 0xfe])];
     const printed = Buffer.concat(
-      records.flatMap((bytes) => encodeRecord(format, 'a', { index: 1, timestampMillis: 0, bytes })),
+      records.flatMap((bytes) => encodeRecord(format, 'a', { logId: 1, index: 1, timestampMillis: 0, bytes })),
     );
     const local = new LocalLogs();
     const input = Readable.from(Array.from(printed, (byte) => Buffer.of(byte)));

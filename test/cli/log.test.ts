@@ -81,8 +81,13 @@ test('follow waits for a log, and goes on after its leader was killed', async (c
   const lines = createInterface({ input: follower.stdout! })[Symbol.asyncIterator]();
   await cluster.process((await cluster.leader()).id).killHard();
   await shell('printf one | log append later');
-  const { timestampMillis: _, ...record } = JSON.parse((await lines.next()).value);
+  const { timestampMillis: _, logId, ...record } = JSON.parse((await lines.next()).value);
   assert.deepEqual(record, { log: 'later', index: 1, text: 'one' });
+  const { stdout } = await shell(`
+    printf two | log append later
+    log read later --after ${logId}:1
+    log read later --after ${logId + 1}:1 2>&1 || true`);
+  assert.match(stdout, /^two\nscriptorium: LOG_DELETED/);
 });
 
 test('a cluster without named logs is told apart', () =>

@@ -1,7 +1,6 @@
 /** The headers of answers. */
 import { random, systemClock } from '../../service.ts';
 import type { ResponseHeaders } from './http/exchange.ts';
-import { formatOffset } from './offsets.ts';
 
 /** On every answer. */
 export const COMMON: ResponseHeaders = {
@@ -28,8 +27,8 @@ export const PREFLIGHT: ResponseHeaders = {
 };
 
 /** The common headers, with where a stream ends and whether for good. The caller may add to them. */
-export function tailHeaders(nextIndex: number, origin: number, isClosed: boolean): Record<string, string> {
-  const headers: Record<string, string> = { ...COMMON, 'stream-next-offset': formatOffset(nextIndex, origin) };
+export function tailHeaders(offset: string, isClosed: boolean): Record<string, string> {
+  const headers: Record<string, string> = { ...COMMON, 'stream-next-offset': offset };
   if (isClosed) headers['stream-closed'] = 'true';
   return headers;
 }

@@ -1,7 +1,8 @@
 /**
- * An offset is `RECORDS_ORIGIN`, two numbers of 16 digits: how many records lie before it, and the id of the log that gave it out. So an
- * offset of a stream that was deleted is not taken for one of its successor. Origin 0 fits every stream.
+ * An offset is `RECORDS_ORIGIN`, two numbers of 16 digits: how many records lie before it, and the `logId` of the last of them. So an
+ * offset is not taken for the same place among other records, after a deletion or a restore. Origin 0 fits every stream.
  */
+import { type Lineage, logIdAt } from '../logs/format/epochs.ts';
 import { malformed } from './refusal.ts';
 
 export interface Position {
@@ -16,6 +17,9 @@ const digits = (value: number): string => String(value).padStart(16, '0');
 /** The beginning has no origin, because clients have come to know it as all zeros. */
 export const formatOffset = (index: number, origin: number): string =>
   `${digits(index - 1)}_${digits(index === 1 ? 0 : origin)}`;
+
+/** The offset before the record `index`. No restore changes it, unless it loses a record before that. */
+export const offsetIn = (stream: Lineage, index: number): string => formatOffset(index, logIdAt(stream, index - 1));
 
 /** `what` names the header or parameter for the refusal. */
 export function parseOffset(text: string, what: string): Position {

@@ -1,13 +1,14 @@
 /** GET: reads a stream at once, by a long poll, or as server-sent events. */
 
 import { systemClock } from '../../service.ts';
+import { restoredEndOf } from '../logs/format/epochs.ts';
 import { JSON_TYPE, joinMessages } from '../logs/format/json.ts';
 import type { Page } from '../logs/format/queries.ts';
 import { joined } from '../logs/format/records.ts';
 import { type Description, EXPIRY, isOffsetOf, mediaTypeOf } from '../logs/format/streams.ts';
 import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
 import type { Exchange } from './http/exchange.ts';
-import { formatOffset, type Position, parseOffset } from './offsets.ts';
+import { offsetIn, type Position, parseOffset } from './offsets.ts';
 import { absent, malformed, Refusal, refusalOf } from './refusal.ts';
 import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
@@ -169,14 +170,24 @@ function requestIn(exchange: Exchange, log: string): ReadRequest {
 }
 
 function checkPosition(stream: Description, page: Page, { index, origin }: Position): void {
-  if (!isOffsetOf(stream, { index, origin }))
-    throw new Refusal(410, 'the offset is of another stream, which may have had this name; begin again at -1');
+  if (!isOffsetOf(stream, { index, origin })) throw foreignOffset(stream, origin);
   if (index > page.nextIndex) throw malformed('the offset is beyond the end of the stream');
   checkRetained(stream, page, index);
 }
 
+function foreignOffset(stream: Description, origin: number): Refusal {
+  const end = restoredEndOf(stream, origin);
+  return new Refusal(
+    410,
+    end === null
+      ? 'the offset is of another stream, which may have had this name, or of records that a restore has lost; begin again at -1'
+      : `a restore has lost what was read after the offset ${offsetIn(stream, end + 1)}; begin again there, or at -1`,
+  );
+}
+
 function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream: Description, chunk: Chunk): void {
-  const headers = { ...tailHeaders(chunk.end, stream.id, chunk.isLast), ...CONTENT };
+  const offset = offsetIn(stream, chunk.end);
+  const headers = { ...tailHeaders(offset, chunk.isLast), ...CONTENT };
   if (chunk.isUpToDate) headers['stream-up-to-date'] = 'true';
   if (live !== null && !chunk.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
   const isTimeout = live !== null && chunk.isEmpty;
@@ -186,7 +197,7 @@ function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream
   let status = isTimeout ? 204 : 200;
   if (from !== 'now' && !isTimeout) {
     const ending = chunk.isLast ? ':c' : chunk.isUpToDate ? '' : ':p';
-    headers.etag = `"${stream.id}:${chunk.start}:${formatOffset(chunk.end, stream.id)}${ending}"`;
+    headers.etag = `"${stream.id}:${chunk.start}:${offset}${ending}"`;
     if (exchange.header('if-none-match')?.includes(headers.etag)) status = 304;
   }
   exchange.respond(status, headers, chunk.body);
@@ -253,10 +264,10 @@ class Feeds {
 }
 
 /** Throws if the record `index` was trimmed. */
-function checkRetained({ id }: Description, { firstIndex }: Page, index: number): void {
+function checkRetained(stream: Description, { firstIndex }: Page, index: number): void {
   if (index >= firstIndex) return;
   throw new Refusal(410, 'the records at this offset were trimmed; offset -1 begins with the oldest that is left', {
-    'stream-earliest-offset': formatOffset(firstIndex, id),
+    'stream-earliest-offset': offsetIn(stream, firstIndex),
   });
 }
 
@@ -316,7 +327,7 @@ export class Chunk {
   }
 
   #encode(echoedCursor: number): Buffer {
-    const offset = formatOffset(this.end, this.#stream.id);
+    const offset = offsetIn(this.#stream, this.end);
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(this.isLast ? { streamClosed: true } : { streamCursor: String(nextCursor(echoedCursor)) }),

@@ -6,7 +6,7 @@ import { EXPIRY, STREAM_OPERATION, type StreamOperation } from '../logs/format/s
 import { COMMON, METHODS, PREFLIGHT, tailHeaders } from './headers.ts';
 import type { Exchange, Handler } from './http/exchange.ts';
 import { HttpPort, type HttpPortOptions } from './http/port.ts';
-import { formatOffset } from './offsets.ts';
+import { offsetIn } from './offsets.ts';
 import { Reader } from './read.ts';
 import { absent, malformed, Refusal, refusalOf, refusalOfAnswer } from './refusal.ts';
 import { nameAt, retentionIn } from './request.ts';
@@ -84,10 +84,10 @@ export class StreamsHandler implements Handler {
     const stream = await this.#store.describe(log, exchange);
     if (typeof stream === 'string') throw absent(stream);
     const { maxAgeMillis, maxBytes } = stream.retention;
-    const headers = tailHeaders(stream.nextIndex, stream.id, stream.isClosed);
+    const headers = tailHeaders(offsetIn(stream, stream.nextIndex), stream.isClosed);
     headers['content-type'] = stream.contentType;
     headers['cache-control'] = 'no-store';
-    headers['stream-earliest-offset'] = formatOffset(stream.firstIndex, stream.id);
+    headers['stream-earliest-offset'] = offsetIn(stream, stream.firstIndex);
     if (stream.expiry === EXPIRY.ttl) headers['stream-ttl'] = String(stream.expiryValue);
     if (stream.expiry === EXPIRY.at) headers['stream-expires-at'] = new Date(stream.expiryValue).toISOString();
     if (maxAgeMillis !== undefined) headers['stream-retention-seconds'] = String(Math.ceil(maxAgeMillis / 1000));

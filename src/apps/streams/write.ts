@@ -16,7 +16,7 @@ import {
 } from '../logs/format/streams.ts';
 import { tailHeaders } from './headers.ts';
 import type { Exchange } from './http/exchange.ts';
-import { type Position, parseOffset } from './offsets.ts';
+import { formatOffset, type Position, parseOffset } from './offsets.ts';
 import { busy, malformed, Refusal, refusalOfAnswer } from './refusal.ts';
 import {
   closesIn,
@@ -118,7 +118,7 @@ function respond(exchange: Exchange, producer: Producer | null, answer: Answer):
   const { status, value, details = [] } = answer;
   const [origin = 0, detail = 0, wasClosed = 0] = details;
   const isClosed = status === STATUS.done ? closesIn(exchange) : status === STREAM_STATUS.closed || wasClosed === 1;
-  const headers = tailHeaders(value, origin, isClosed);
+  const headers = tailHeaders(formatOffset(value, origin), isClosed);
   if (status === STATUS.done || status === STREAM_STATUS.duplicate) {
     if (producer !== null) {
       headers['producer-epoch'] = String(producer.epoch);
@@ -157,7 +157,7 @@ export class Creator {
     if (status === STREAM_STATUS.softDeleted)
       throw new Refusal(409, 'a deleted stream keeps this name until its forks are deleted');
     if (status !== STATUS.done && status !== STREAM_STATUS.exists) throw refusalOfAnswer(answer);
-    const headers = tailHeaders(value, details[0] ?? 0, closes);
+    const headers = tailHeaders(formatOffset(value, details[0] ?? 0), closes);
     headers['content-type'] = plan.settings.contentType;
     if (status === STATUS.done) headers.location = locationOf(exchange);
     exchange.respond(status === STATUS.done ? 201 : 200, headers);

@@ -48,6 +48,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   'Rescue:': {
     repair: async () => [(await import('./rescue/repair.ts')).repair],
     skip: async () => [(await import('./rescue/skip.ts')).skip],
+    release: async () => [(await import('../services/logs/commands.ts')).release],
     'unsafe-recover': async () => [(await import('./rescue/unsafe-recover.ts')).unsafeRecover],
   },
 };

@@ -68,7 +68,7 @@ export async function* pagesOfLog(
     isIdle: (page) =>
       page.end === position.from &&
       page.long === undefined &&
-      page.id === position.id &&
+      position.isIn(page) &&
       !page.isClosed &&
       position.gapBefore(page) === null,
   };

@@ -23,6 +23,7 @@ const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: rules.in
  * the record was acknowledged, given back, delivered again or moved to the dead-letter log.
  */
 export class Message implements LogRecord {
+  readonly logId: number;
   readonly index: number;
   readonly timestampMillis: number;
   readonly bytes: Uint8Array;
@@ -34,6 +35,7 @@ export class Message implements LogRecord {
 
   /** @internal */
   constructor(record: LogRecord, deliveries: number, token: number, send: Send) {
+    this.logId = record.logId;
     this.index = record.index;
     this.timestampMillis = record.timestampMillis;
     this.bytes = record.bytes;

@@ -2,16 +2,17 @@
 
 import { types } from 'node:util';
 import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
+import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
-import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
+import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION } from '../format/operations.ts';
 import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import type { FetchPage, PageFetcher } from './page-fetcher.ts';
-import { MAX_LIMIT, Position } from './position.ts';
+import { MAX_LIMIT, Position, recordIdOf } from './position.ts';
 import type { Sender } from './sender.ts';
 
 /** Options of every call that changes a log. */
@@ -21,6 +22,12 @@ export interface FenceOptions {
    * @defaultValue none, which is refused once somebody has acquired the log
    */
   readonly fence?: number;
+  /**
+   * The last record that the caller has seen, of this log unless it names another. Rejects with LOG_DELETED if a restore has lost
+   * that record or its log was deleted, since an index or a cursor's position then means another record. A trim does no harm.
+   * @defaultValue none
+   */
+  readonly basedOn?: RecordPlace | RecordId;
 }
 
 /** Options of `append` and `appendBatch`. */
@@ -47,6 +54,12 @@ export interface ReadOptions {
    */
   readonly from?: number;
   /**
+   * In place of `from`: the last record that was handled, or its `logId` and `index`. Unlike an index, that is refused with
+   * LOG_DELETED if a restore has lost the record or its log was deleted. So keep this to go on in another process.
+   * @defaultValue none
+   */
+  readonly after?: RecordPlace | undefined;
+  /**
    * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
    * @defaultValue any time
    */
@@ -59,7 +72,7 @@ export interface ReadOptions {
 }
 
 /** Options of `follow`. */
-export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
+export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'since'> {
   /**
    * Ends the iteration, without an error.
    * @defaultValue none
@@ -81,18 +94,26 @@ const CURSOR_RULES = { name: rules.required(LOG_NAME), position: rules.required(
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
 const checkRetention = optionsCheck<Retention>({ maxAgeMillis: rules.integer(1), maxBytes: rules.integer(1) });
-const checkFenceOptions = optionsCheck<FenceOptions>({ fence: rules.integer(0) });
+const RECORD = rules.rule('a record, or its logId and index', (value) => typeof value === 'object');
+const FENCE_RULES = { fence: rules.integer(0), basedOn: RECORD };
+const checkFenceOptions = optionsCheck<FenceOptions>(FENCE_RULES);
 const checkAppendOptions = optionsCheck<AppendOptions>({
   at: rules.INDEX,
-  fence: rules.integer(0),
+  ...FENCE_RULES,
   cursor: rules.nested(checkCursorMove),
 });
 const checkReadOptions = optionsCheck<ReadOptions>({
   from: rules.INDEX,
+  after: RECORD,
   since: rules.TIME,
   limit: rules.integer(1, MAX_LIMIT),
 });
-const checkFollowOptions = optionsCheck<FollowOptions>({ from: rules.INDEX, since: rules.TIME, signal: rules.SIGNAL });
+const checkFollowOptions = optionsCheck<FollowOptions>({
+  from: rules.INDEX,
+  after: RECORD,
+  since: rules.TIME,
+  signal: rules.SIGNAL,
+});
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
 export class NamedLog {
@@ -110,7 +131,7 @@ export class NamedLog {
    * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
    * Copies it before returning.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
@@ -122,7 +143,7 @@ export class NamedLog {
    * Appends several records, all or none, and resolves with the index of the first one. Together they have 17 MiB at
    * most, counting 12 bytes more for each. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
@@ -132,11 +153,14 @@ export class NamedLog {
       if (!records.every(types.isUint8Array))
         throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
       checkAppendOptions(options);
+      const { at = 0, fence = 0, cursor = null, basedOn } = options;
+      const append = { kind: OPERATION.append, log: this.name, at, fence, cursor, records };
+      return this.#access.sender.ask(
+        basedOn === undefined ? append : { basedOn: recordIdOf(basedOn, this.name), ...append },
+      );
     } catch (error) {
       return Promise.reject(error);
     }
-    const { at = 0, fence = 0, cursor = null } = options;
-    return this.#access.sender.ask({ kind: OPERATION.append, log: this.name, at, fence, cursor, records });
   }
 
   /**
@@ -152,52 +176,46 @@ export class NamedLog {
   /**
    * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FENCED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
+   * @throws FENCED, LOG_DELETED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
    * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };
     checkCursor(cursor);
-    await this.#access.sender.ask({ kind: OPERATION.setCursor, log: this.name, fence: fenceIn(options), cursor });
+    await this.#access.sender.ask({ kind: OPERATION.setCursor, cursor, ...fenced(this.name, options) });
   }
 
   /**
    * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
    * @example await orders.truncatePrefix(100);
-   * @throws FENCED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.
    */
   async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
     checkArgument('index', index, POSITION);
-    await this.#access.sender.ask({
-      kind: OPERATION.truncatePrefix,
-      log: this.name,
-      fence: fenceIn(options),
-      upTo: index,
-    });
+    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, upTo: index, ...fenced(this.name, options) });
   }
 
   /**
    * Has old records dropped from now on, by age, by size, or by whichever comes first. Replaces the retention that the log
    * had; `{}` keeps all. `status` shows it.
    * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
-   * @throws FENCED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * @throws FENCED, LOG_DELETED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.
    */
   async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
     checkRetention(retention);
-    const fence = fenceIn(options);
-    await this.#access.sender.ask({ kind: TIER_OPERATION.setRetention, log: this.name, fence, retention });
+    await this.#access.sender.ask({ kind: TIER_OPERATION.setRetention, retention, ...fenced(this.name, options) });
   }
 
   /**
    * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
    * @example await orders.delete();
-   * @throws FENCED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.
    */
   async delete(options: FenceOptions = {}): Promise<void> {
-    await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name, fence: fenceIn(options) });
+    await this.#access.sender.ask({ kind: OPERATION.delete, ...fenced(this.name, options) });
   }
 
   /**
@@ -231,7 +249,7 @@ export class NamedLog {
    * Yields records in order, up to the one that was last when the first answer came. Asks for 1 to 4 MiB at a time,
    * one answer ahead in a long read, and each answer is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if
    * `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
@@ -245,7 +263,7 @@ export class NamedLog {
    * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
    * record as soon as it has applied it. Outlives elections and the loss of workers. The log need not exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if `from`
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if `from`
    * is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
   async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
@@ -257,13 +275,19 @@ export class NamedLog {
   }
 }
 
-function fenceIn(options: FenceOptions): number {
+function fenced(log: string, options: FenceOptions): Fenced {
   checkFenceOptions(options);
-  return options.fence ?? 0;
+  const { fence = 0, basedOn } = options;
+  return basedOn === undefined ? { log, fence } : { log, fence, basedOn: recordIdOf(basedOn, log) };
 }
 
-const positionIn = (log: string, { from = 0, since = 0 }: ReadOptions): Position =>
-  new Position(log, from, Number(since));
+function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): Position {
+  if (after === undefined) return new Position(log, from, Number(since));
+  if (from !== 0) throw badOption('from and after exclude each other');
+  const { log: named, logId, index } = recordIdOf(after, log);
+  if (named !== log) throw badOption(`after is a record of ${named}, not of ${log}`);
+  return new Position(log, index + 1, Number(since), logId);
+}
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 

@@ -2,7 +2,7 @@
 
 import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
 import { NAMES } from '../format/names.ts';
-import { NAME_OR_NOTHING } from '../format/operations.ts';
+import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
 import { type Access, NamedLog } from './named-log.ts';
@@ -92,5 +92,15 @@ export class NamedLogs {
     checkPrefixFollowOptions(options);
     const follower = new PrefixFollower(this.#access.follows, options);
     yield* recordsUntil(options.signal, (signal) => follower.pages(signal));
+  }
+
+  /**
+   * Ends the hold of a cluster that was restored with `init --hold`, for good: all that is overdue expires, and the timers of a typed
+   * state machine fire. Resolves with false if nothing was held, so it can be repeated.
+   * @example if (await logs.releaseHold()) console.log('released');
+   * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async releaseHold(): Promise<boolean> {
+    return (await this.#access.sender.ask({ kind: OPERATION.releaseHold })) === 1;
   }
 }

@@ -4,6 +4,7 @@
  */
 import { type CallOptions, isScriptoriumError, type LogService, Semaphore, systemClock } from '../../../service.ts';
 import { MAX_STORED_BYTES } from '../format/body.ts';
+import { logIdAt } from '../format/epochs.ts';
 import {
   decodeTicketedPage,
   isLong,
@@ -99,7 +100,9 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   }
   return {
     ...page,
-    records: [{ index: page.end, timestampMillis: long.timestampMillis, bytes: joined(parts) }],
+    records: [
+      { logId: logIdAt(page, page.end), index: page.end, timestampMillis: long.timestampMillis, bytes: joined(parts) },
+    ],
     end: page.end + 1,
   };
 }
@@ -114,6 +117,6 @@ function assemble({ extents, head, tail }: TicketedPage, ranges: Uint8Array[], l
     ),
   );
   const firstIndex = extents[0]?.firstIndex ?? start;
-  const records = decodeRecords(firstIndex, [...runs, tail]).slice(start - firstIndex, start - firstIndex + limit);
+  const records = decodeRecords(log, firstIndex, [...runs, tail]).slice(start - firstIndex, start - firstIndex + limit);
   return { records, end: start + records.length, ...log };
 }

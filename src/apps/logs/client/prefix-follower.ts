@@ -1,21 +1,13 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
 
 import { optionsCheck, rules, type ScriptoriumError } from '../../../service.ts';
+import { logIdAt, type RecordId } from '../format/epochs.ts';
 import { NAMES } from '../format/names.ts';
-import { NAME, NAME_OR_NOTHING } from '../format/operations.ts';
+import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { CHANGES, CHANGES_QUERY, LIST_QUERY, type LogRecord, NO_MARK, type Page } from '../format/queries.ts';
 import { pageAt } from './follow.ts';
 import { type LongPolls, WAIT_MILLIS } from './long-polls.ts';
-import { Position } from './position.ts';
-
-/** Where a record is. */
-export interface RecordId {
-  /** The name of its log. */
-  readonly log: string;
-  /** Tells the log from one of the same name that is made after its deletion. */
-  readonly logId: number;
-  readonly index: number;
-}
+import { Position, recordIdOf } from './position.ts';
 
 /** What `NamedLogs.follow` yields. */
 export interface NamedRecord extends LogRecord, RecordId {}
@@ -38,7 +30,7 @@ export interface PrefixFollowOptions {
    */
   readonly since?: number | Date;
   /**
-   * Gets the error if a log was deleted or trimmed under the follower, which then goes on with what the log has now.
+   * Gets the error if a log was deleted, trimmed or restored under the follower, which then reads all that the log has now.
    * @defaultValue none: the error is thrown
    */
   readonly onGap?: (log: string, error: ScriptoriumError) => void;
@@ -59,11 +51,6 @@ export const checkPrefixFollowOptions = optionsCheck<PrefixFollowOptions>({
   onGap: rules.FUNCTION,
   signal: rules.SIGNAL,
 });
-const checkRecordId = optionsCheck<RecordId>({
-  log: rules.required(rules.matching('1 to 200 characters of ASCII without spaces', NAME)),
-  logId: rules.required(rules.INDEX),
-  index: rules.required(rules.integer(0)),
-});
 
 export class PrefixFollower {
   readonly #reads: LongPolls;
@@ -80,8 +67,7 @@ export class PrefixFollower {
     this.#sinceMillis = Number(since);
     this.#onGap = onGap;
     for (const record of after) {
-      const { log, logId, index } = Object(record) as RecordId;
-      checkRecordId({ log, logId, index });
+      const { log, logId, index } = recordIdOf(record);
       if (log.startsWith(prefix)) this.#positions.set(log, new Position(log, index + 1, this.#sinceMillis, logId));
     }
   }
@@ -128,7 +114,10 @@ export class PrefixFollower {
     const gap = position.gapBefore(page);
     if (gap !== null && this.#onGap !== undefined) {
       this.#onGap(log, gap);
-      this.#positions.set(log, new Position(log, page.firstIndex, this.#sinceMillis, page.id));
+      this.#positions.set(
+        log,
+        new Position(log, page.firstIndex, this.#sinceMillis, logIdAt(page, page.firstIndex - 1)),
+      );
       this.#due.add(log);
       return [];
     }
@@ -136,6 +125,6 @@ export class PrefixFollower {
     if (page.id === 0) this.#positions.delete(log);
     else this.#positions.set(log, position);
     if (page.end < page.nextIndex) this.#due.add(log);
-    return page.records.map((record) => ({ log, logId: page.id, ...record }));
+    return page.records.map((record) => ({ log, ...record }));
   }
 }

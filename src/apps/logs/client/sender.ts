@@ -185,6 +185,14 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
     const { name, position, from = `before ${position}` } = operation.cursor ?? { name: '', position: 0 };
     return new ScriptoriumError('CURSOR_MOVED', `the cursor ${name} of ${log} is at ${value}, not ${from}`);
   }
+  if ('basedOn' in operation && status === STATUS.baseGone) {
+    const { log: source, index } = operation.basedOn;
+    const why = 'the log was deleted, or a restore has lost the record; read it anew, and decide again';
+    return new ScriptoriumError(
+      'LOG_DELETED',
+      `${source} lacks the record ${index} that this change is based on: ${why}`,
+    );
+  }
   if ('fence' in operation && status === STATUS.fenced)
     return new ScriptoriumError(
       'FENCED',

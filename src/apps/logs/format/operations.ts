@@ -7,11 +7,14 @@
  *     What was not given is 0, and the name of the cursor empty.
  *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *
+ * `basedOn` has a RECORD_ID after its kind, and is a condition of the operation that follows. `releaseHold` is only its kind.
+ *
  * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
  */
 
 import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
 import { type BodyRecords, endOf, isInBody, type NewRecords, RECORDS } from './body.ts';
+import { RECORD_ID, type RecordId } from './epochs.ts';
 import {
   encodeGroupOperation,
   type GroupOperation,
@@ -31,9 +34,25 @@ import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, ty
 
 export { NAME, NAME_OR_NOTHING };
 
-export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5 } as const;
+export const OPERATION = {
+  append: 1,
+  acquire: 2,
+  delete: 3,
+  truncatePrefix: 4,
+  setCursor: 5,
+  basedOn: 6,
+  releaseHold: 7,
+} as const;
 /** What became of an operation. Only `done` has changed anything. */
-export const STATUS = { done: 0, indexTaken: 1, fenced: 2, full: 3, tooManyCursors: 4, cursorMoved: 5 } as const;
+export const STATUS = {
+  done: 0,
+  indexTaken: 1,
+  fenced: 2,
+  full: 3,
+  tooManyCursors: 4,
+  cursorMoved: 5,
+  baseGone: 6,
+} as const;
 
 /** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */
 export const MAX_OPERATIONS = 4096;
@@ -53,10 +72,12 @@ export interface CursorMove extends Cursor {
   readonly from?: number;
 }
 
-interface Fenced {
+export interface Fenced {
   readonly log: string;
   /** The fence that the log must have; 0: none. */
   readonly fence: number;
+  /** A record that its log must have, or have had before it was trimmed. */
+  readonly basedOn?: RecordId;
 }
 
 export interface Append extends Fenced {
@@ -74,6 +95,7 @@ export type Operation =
   | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
   | { readonly kind: typeof OPERATION.acquire; readonly log: string }
+  | { readonly kind: typeof OPERATION.releaseHold }
   | StreamOperation
   | TierOperation;
 
@@ -91,6 +113,15 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. The result may be a view of `memory`. */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
+  if ('basedOn' in operation) {
+    const { basedOn, ...change } = operation;
+    return Buffer.concat([
+      Uint8Array.of(OPERATION.basedOn),
+      RECORD_ID.encode(basedOn!),
+      encodeOperation(change, memory),
+    ]);
+  }
+  if (operation.kind === OPERATION.releaseHold) return Uint8Array.of(operation.kind);
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
   if (isStreamOperation(operation)) return encodeStreamOperation(operation, memory);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
@@ -179,6 +210,14 @@ export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 
 function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
+  if (kind !== OPERATION.basedOn) return readFieldsOf(kind, reader);
+  const [basedOn, operation] = [RECORD_ID.read(reader), readFieldsOf(reader.u8(), reader)];
+  if (!('fence' in operation)) throw new Error(`operation ${operation.kind} cannot be based on a record`);
+  return Object.assign(operation, { basedOn });
+}
+
+function readFieldsOf(kind: number, reader: ByteReader): Operation {
+  if (kind === OPERATION.releaseHold) return { kind };
   if (isGroupKind(kind)) return readGroupOperation(kind, reader);
   if (isStreamKind(kind)) return readStreamOperation(kind, reader);
   if (isTierKind(kind)) return readTierOperation(kind, reader);

@@ -4,11 +4,12 @@
  *
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
  *     u32 milliseconds to wait, and from a reader that takes tickets, u32 bytes that it wants them for. Answer: u64 id of the log,
- *     u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as records.ts keeps
- *     them; or tickets, as in packed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
+ *     u8 closed, u64 its first and next index, its EPOCHS, u64 index of the first record in the answer, and the records as
+ *     records.ts keeps them; or tickets, as in packed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
  */
 
 import { ByteReader, ByteWriter, codec, type PackCatalog, u32At } from '../../../service.ts';
+import { EPOCHS, type Lineage, logIdAt, type RecordPlace } from './epochs.ts';
 import { NAME_FIELD, NAME_OR_NOTHING_FIELD, NAMES } from './names.ts';
 import { NAME } from './operations.ts';
 import { RECORD_HEADER_BYTES, recordTime } from './records.ts';
@@ -30,17 +31,14 @@ export interface ReadQuery {
 }
 
 /** What `read` and `follow` yield. */
-export interface LogRecord {
-  readonly index: number;
+export interface LogRecord extends RecordPlace {
   /** The leader's clock when it was appended, in milliseconds since 1970. It never decreases. */
   readonly timestampMillis: number;
   /** View of a buffer of a mebibyte and more. Copy the bytes if you keep them for long. */
   readonly bytes: Uint8Array;
 }
 
-export interface Page {
-  /** A log that is deleted and made again gets another one. 0: there is no such log. */
-  readonly id: number;
+export interface Page extends Lineage {
   /** Whether the log takes no more records. */
   readonly isClosed: boolean;
   readonly firstIndex: number;
@@ -58,6 +56,8 @@ export interface LogStatus {
   readonly firstIndex: number;
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
+  /** That of the record `lastIndex`, for `after` and `basedOn`; 0 if there is no such log. */
+  readonly logId: number;
   /** The newest fence that `acquire` has given out; 0 if nobody has called it. */
   readonly fence: number;
   /** Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds. */
@@ -92,28 +92,30 @@ export const decodePageHead = (answer: Uint8Array): PageHead => readPageHead(new
 
 function readPageHead(reader: ByteReader): PageHead {
   const [id, isClosed, firstIndex, nextIndex] = [reader.u64(), reader.flag(), reader.u64(), reader.u64()];
-  return { id, isClosed, firstIndex, nextIndex, start: reader.u64() };
+  return { id, isClosed, firstIndex, nextIndex, epochs: EPOCHS.read(reader), start: reader.u64() };
 }
 
 export function decodePage(answer: Uint8Array): Page {
   const reader = new ByteReader(answer);
-  const { id, isClosed, firstIndex, nextIndex, start } = readPageHead(reader);
+  const head = readPageHead(reader);
+  const { id, epochs, isClosed, firstIndex, nextIndex, start } = head;
   const rest = reader.rest();
   if (rest.length === RECORD_HEADER_BYTES && u32At(rest, 0) > 0) {
     const long = { length: u32At(rest, 0), timestampMillis: recordTime(rest, 0) };
-    return { id, isClosed, firstIndex, nextIndex, records: [], end: start, long };
+    return { id, epochs, isClosed, firstIndex, nextIndex, records: [], end: start, long };
   }
-  const records = decodeRecords(start, [rest]);
-  return { id, isClosed, firstIndex, nextIndex, records, end: start + records.length };
+  const records = decodeRecords(head, start, [rest]);
+  return { id, epochs, isClosed, firstIndex, nextIndex, records, end: start + records.length };
 }
 
 /** The records in `runs`, which follow each other, as views. */
-export function decodeRecords(firstIndex: number, runs: readonly Uint8Array[]): LogRecord[] {
+export function decodeRecords(log: Lineage, firstIndex: number, runs: readonly Uint8Array[]): LogRecord[] {
   const records: LogRecord[] = [];
   for (const run of runs)
     for (const reader = new ByteReader(run); !reader.isAtEnd; ) {
       const length = reader.u32();
-      records.push({ index: firstIndex + records.length, timestampMillis: reader.u64(), bytes: reader.raw(length) });
+      const index = firstIndex + records.length;
+      records.push({ logId: logIdAt(log, index), index, timestampMillis: reader.u64(), bytes: reader.raw(length) });
     }
   return records;
 }
@@ -129,6 +131,7 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
     (next) => next - 1,
     (last) => last + 1,
   ),
+  logId: u64,
   fence: u64,
   bytes: u64,
   /** A copy, since the caller may change it. */
@@ -171,6 +174,12 @@ export function decodeCatalog(answer: Uint8Array): Catalog & PackCatalog {
   const open = [...catalog.writing, catalog.bodyPack].filter((id) => id !== 0);
   return { ...catalog, open, live: catalog.packs.map(({ id }) => id) };
 }
+
+/**
+ * What the state machine reports to its service. `changed`: the logs that commands have changed, with spaces between them; null if
+ * no command was applied. Every batch has a report, so the usual one is no object.
+ */
+export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 
 /** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
 const MARK = struct({ notifier: u64, sequence: u64 });

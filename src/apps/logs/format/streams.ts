@@ -1,10 +1,11 @@
 /**
  * Binary format of what Durable Streams adds to named logs. Each operation and query begins with a `u8 kind`. What was not given
- * is 0 or empty. The value of the answer to an operation is the log's next index, and its first detail the log's id.
+ * is 0 or empty. The value of the answer to an operation is the log's next index, and its first detail the `logId` of the record before.
  */
 
 import { type ByteReader, ByteWriter, codec } from '../../../service.ts';
 import { type NewRecords, RECORDS } from './body.ts';
+import { EPOCHS, logIdAt } from './epochs.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, readFields } from './names.ts';
 import { RETENTION } from './tiers.ts';
 
@@ -135,24 +136,28 @@ export type StreamOperation = codec.ValueOf<typeof DECLARED> | AppendToStream;
 export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERATION.create }>;
 
 /** A stream with which a fork shares the records before `endIndex`. */
-const ANCESTOR = struct({ id: u64, endIndex: u64 });
+const ANCESTOR = struct({ id: u64, epochs: EPOCHS, endIndex: u64 });
 export type Ancestor = codec.ValueOf<typeof ANCESTOR>;
 
 /** A fork refuses the offsets of remoter ancestors. */
 export const MAX_ANCESTORS = 64;
 
-/** Whether the offset before the record `index`, as the stream `origin` has given it out, means the same in this one. */
+/** Whether the offset before the record `index`, as the epoch `origin` has given it out, means the same in this stream. */
 export const isOffsetOf = (
-  { id, ancestors }: Pick<Description, 'id' | 'ancestors'>,
+  stream: Pick<Description, 'id' | 'epochs' | 'ancestors'>,
   { index, origin }: { readonly index: number; readonly origin: number },
-): boolean => origin === 0 || origin === id || ancestors.some((one) => one.id === origin && index <= one.endIndex);
+): boolean =>
+  origin === 0 ||
+  origin === logIdAt(stream, index - 1) ||
+  stream.ancestors.some((one) => index <= one.endIndex && origin === logIdAt(one, index - 1));
 
 const DESCRIBED = withKnownExpiry(
   struct({
     id: u64,
+    epochs: EPOCHS,
     firstIndex: u64,
     nextIndex: u64,
-    /** When it expires unless it is renewed, on the leader's clock; 0: never. */
+    /** When it expires unless it is renewed, on the leader's clock; 0: never, or not before a hold is released. */
     deadlineMillis: u64,
     /** The nearest first. */
     ancestors: list(u8, ANCESTOR),

@@ -22,6 +22,7 @@ import {
   decodePageHead,
   decodeRead,
   encodeCatalogQuery,
+  type LogsReport,
   PART_QUERY,
   type PageHead,
   QUERY,
@@ -55,6 +56,7 @@ export class LogServer implements Service {
   readonly #summary: LogSummary;
   readonly #notifier: ChangeNotifier;
   #isSweepPlanned = false;
+  #isHeld = false;
 
   constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
@@ -84,7 +86,8 @@ export class LogServer implements Service {
   status(): ServiceStatus {
     const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
     const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
-    return logsStatus({ ...this.#summary.status, ...(packingError !== '' && { packingError }) }, this.#host.isLeader());
+    const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== '' && { packingError }) };
+    return logsStatus({ ...this.#summary.status, ...own }, this.#host.isLeader());
   }
 
   metrics(): readonly ServiceMetric[] {
@@ -116,8 +119,11 @@ export class LogServer implements Service {
     }
   }
 
-  /** `names`: the logs that commands have changed, with spaces between them; null if no command was applied. */
-  applied(names: unknown): void {
+  applied(given: unknown): void {
+    const report = given as LogsReport | undefined;
+    const isHeld = typeof report === 'object' && report !== null;
+    const names = isHeld ? report.changed : report;
+    this.#isHeld = isHeld;
     if (typeof names !== 'string') return;
     this.#packer.applied();
     this.#evictor.changed();

@@ -47,6 +47,8 @@ export interface LogsStatus {
   };
   /** Only at a leader that fails to pack records or to free their space: why. If that lasts, appends are refused. */
   readonly packingError?: string;
+  /** Set while a restore holds expiry and timers. It is never out of date. */
+  readonly isHeld?: boolean;
   /** Up to ten logs each, the largest or busiest first. Among very many busy logs, `busiest` comes from a sample. */
   readonly largest: readonly LogFigures[];
   readonly busiest: readonly LogFigures[];
@@ -88,6 +90,14 @@ const checkGroups = (groups: readonly GroupFigures[] = []): readonly ServiceFind
 export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
   figures: logs,
   findings: [
+    {
+      code: 'held-expiry',
+      severity: 'warning',
+      scope: 'cluster',
+      what: logs.isHeld === true ? 'expiry and timers are held since a restore' : null,
+      costs: 'retention drops no record, no stream expires, and no timer fires',
+      remedy: 'save or change what is to stay, and run `scriptorium release`',
+    },
     {
       code: 'failing-packing',
       severity: 'bad',

@@ -58,7 +58,7 @@ export class LogSummary {
     return this.#status;
   }
 
-  /** See `LogServer.applied`. Every write passes here, so the names are only taken apart later. */
+  /** See `LogsReport`. Every write passes here, so the names are only taken apart later. */
   applied(names: string): void {
     const sample = this.#sample;
     if (sample.seen++ % sample.stride === 0 && sample.lists.push(names) === MAX_SAMPLES) {

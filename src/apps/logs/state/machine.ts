@@ -1,6 +1,7 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
 import { ByteReader, ByteWriter, type StateMachine } from '../../../service.ts';
+import { EPOCHS, logIdAt } from '../format/epochs.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePackedPage, PAGE_BYTES } from '../format/packed-page.ts';
@@ -32,8 +33,9 @@ export function namedLogsOf(table: LogTable): StateMachine {
     },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
     packOpened: (pack, context) => table.packOpened(pack, context),
+    clusterRestored: (mark, context) => table.clusterRestored(mark, context),
     requiredServices: ['logs'],
-    report: () => ({ logs: table.takeChanged() }),
+    report: () => ({ logs: table.reportOf(table.takeChanged()) }),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),
   };
@@ -65,19 +67,24 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
 }
 
 function read(table: LogTable, query: ByteReader): Uint8Array {
-  const { id, isClosed, records } = table.at(query.ascii(NAME));
+  const { id, epochs, isClosed, records } = table.at(query.ascii(NAME));
   const from = Math.max(query.u64(), records.indexSince(query.u64()));
-  const head = new ByteWriter(33);
+  const head = new ByteWriter(64);
   head.u64(id);
   head.u8(Number(isClosed));
-  for (const index of [records.firstIndex, records.nextIndex, from]) head.u64(index);
+  head.u64(records.firstIndex);
+  head.u64(records.nextIndex);
+  EPOCHS.write(head, epochs);
+  head.u64(from);
   return pageOf(records, head.written(), from, query.u32());
 }
 
-function status(table: LogTable, log: string): Uint8Array {
-  const { records, fence, cursors } = table.at(log);
+function status(table: LogTable, name: string): Uint8Array {
+  const log = table.at(name);
+  const { records, fence, cursors } = log;
   const { firstIndex, nextIndex, byteLength: bytes, retention } = records;
-  return LOG_STATUS.encode({ firstIndex, lastIndex: nextIndex - 1, fence, bytes, retention, cursors });
+  const lastIndex = nextIndex - 1;
+  return LOG_STATUS.encode({ firstIndex, lastIndex, logId: logIdAt(log, lastIndex), fence, bytes, retention, cursors });
 }
 
 function list(table: LogTable, { prefix, after }: { prefix: string; after: string }): Uint8Array {

@@ -1,6 +1,7 @@
 /** The rules of Durable Streams, over the logs of a table. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
 import { isInBody, isNone, type NewRecords } from '../format/body.ts';
+import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { NAME } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
@@ -28,8 +29,7 @@ import {
 import type { Retention } from '../format/tiers.ts';
 import { type Objection, Producers } from './producers.ts';
 
-interface Log {
-  readonly id: number;
+interface Log extends Lineage {
   readonly isClosed: boolean;
   readonly fence: number;
   readonly records: { readonly firstIndex: number; readonly nextIndex: number; retention: Retention };
@@ -38,6 +38,8 @@ interface Log {
 /** What streams need of the table. */
 export interface StreamLogs {
   at(name: string): Log;
+  /** Whether expiry is held after a restore. */
+  isHeld(): boolean;
   /** Whether there may be one more log. */
   admits(): boolean;
   /** Whether memory has room for the records that a fork copies. */
@@ -95,7 +97,7 @@ export class Streams {
   }
 
   isExpired(id: number, timeMillis: number): boolean {
-    return this.#streams.get(id)?.isDue(timeMillis) === true;
+    return this.#streams.get(id)?.isDue(timeMillis) === true && !this.#logs.isHeld();
   }
 
   /** Makes a JSON stream of a log that has only JSON records, unless it has settings already. */
@@ -136,17 +138,18 @@ export class Streams {
   }
 
   describe(name: string): Description | Absence {
-    const { id, isClosed, records } = this.#logs.at(name);
+    const { id, epochs, isClosed, records } = this.#logs.at(name);
     if (id === 0) return this.#absence(name);
     const { settings = DEFAULT_SETTINGS, deadlineMillis = 0 } = this.#streams.get(id) ?? {};
     const { firstIndex, nextIndex, retention } = records;
     return {
       ...settings,
       id,
+      epochs,
       ancestors: this.#ancestorsOf(id),
       firstIndex,
       nextIndex,
-      deadlineMillis,
+      deadlineMillis: this.#logs.isHeld() ? 0 : deadlineMillis,
       isClosed,
       retention,
     };
@@ -154,6 +157,7 @@ export class Streams {
 
   due(timeMillis: number): Due {
     const names: string[] = [];
+    if (this.#logs.isHeld()) return { hasDeadlines: false, names };
     for (const stream of this.#expiring) if (stream.isDue(timeMillis) && names.push(stream.name) === MAX_DUE) break;
     return { hasDeadlines: this.#expiring.size > 0, names };
   }
@@ -176,6 +180,7 @@ export class Streams {
       endIndex: fork.lastIndex + 1,
       anchor: fork.anchor || fork.lastIndex + 1,
       subOffset: fork.subOffset,
+      epochs: epochsBefore(this.#logs.at(fork.source).epochs, fork.lastIndex + 1),
     };
     const log = this.#logs.at(name);
     log.records.retention = operation.retention;
@@ -239,9 +244,13 @@ export class Streams {
     if (log.isClosed && (!onlyCloses || producer !== null)) return STREAM_STATUS.closed;
     const {
       id,
+      epochs,
       records: { nextIndex },
     } = log;
-    if (at !== 0 && !(at === nextIndex && isOffsetOf({ id, ancestors: this.#ancestorsOf(id) }, { index: at, origin })))
+    if (
+      at !== 0 &&
+      !(at === nextIndex && isOffsetOf({ id, epochs, ancestors: this.#ancestorsOf(id) }, { index: at, origin }))
+    )
       return STATUS.indexTaken;
     if (log.isClosed) return STATUS.done;
     if (log.fence !== 0) return STATUS.fenced;
@@ -252,16 +261,17 @@ export class Streams {
   }
 
   #answer(name: string, status: number, details: readonly number[] = []): Answer {
-    const { id, records } = this.#logs.at(name);
-    return { status, value: records.nextIndex, details: [id, ...details] };
+    const log = this.#logs.at(name);
+    const { nextIndex } = log.records;
+    return { status, value: nextIndex, details: [logIdAt(log, nextIndex - 1), ...details] };
   }
 
   #ancestorsOf(id: number): readonly Ancestor[] {
     const ancestors: Ancestor[] = [];
     let parentage = this.#streams.get(id)?.parentage;
     while (parentage && ancestors.length < MAX_ANCESTORS) {
-      const { sourceId, endIndex } = parentage;
-      ancestors.push({ id: sourceId, endIndex: Math.min(endIndex, ancestors.at(-1)?.endIndex ?? endIndex) });
+      const { sourceId, epochs, endIndex } = parentage;
+      ancestors.push({ id: sourceId, epochs, endIndex: Math.min(endIndex, ancestors.at(-1)?.endIndex ?? endIndex) });
       parentage = this.#streams.get(sourceId)?.parentage;
     }
     return ancestors;
@@ -312,6 +322,8 @@ interface Parentage {
   readonly endIndex: number;
   readonly anchor: number;
   readonly subOffset: number;
+  /** Those of the source, which may be deleted before the fork. */
+  readonly epochs: readonly Epoch[];
 }
 
 /** What a log has beyond its records if it was created as a stream, or was ever used like one. */
@@ -360,9 +372,11 @@ export class Stream {
     writer.u64(this.id);
     STREAM_SETTINGS.write(writer, this.settings);
     writer.u8(Number(parentage !== null));
-    if (parentage !== null)
+    if (parentage !== null) {
       for (const value of [parentage.sourceId, parentage.endIndex, parentage.anchor, parentage.subOffset])
         writer.u64(value);
+      EPOCHS.write(writer, parentage.epochs);
+    }
     writer.u64(this.deadlineMillis);
     writer.ascii(this.sequence);
     writer.u64(this.forks);
@@ -375,7 +389,13 @@ export class Stream {
     const reader = new ByteReader(piece);
     const [name, id, settings] = [reader.ascii(NAME), reader.u64(), STREAM_SETTINGS.read(reader)];
     const parentage = reader.flag()
-      ? { sourceId: reader.u64(), endIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() }
+      ? {
+          sourceId: reader.u64(),
+          endIndex: reader.u64(),
+          anchor: reader.u64(),
+          subOffset: reader.u64(),
+          epochs: EPOCHS.read(reader),
+        }
       : null;
     const stream = new Stream(name, id, settings, parentage);
     stream.deadlineMillis = reader.u64();

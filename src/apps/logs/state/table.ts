@@ -1,7 +1,8 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
 
-import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
+import { ByteReader, ByteWriter, type EntryContext, type RestoreMark } from '../../../service.ts';
 import { isInBody, type NewRecords } from '../format/body.ts';
+import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import {
   type Answer,
@@ -14,6 +15,7 @@ import {
   STATUS,
   writeCursor,
 } from '../format/operations.ts';
+import type { LogsReport } from '../format/queries.ts';
 import { isStreamOperation } from '../format/streams.ts';
 import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { countWhile } from './count-while.ts';
@@ -23,9 +25,7 @@ import { Streams } from './streams.ts';
 import { applyPacking } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
 
-export interface NamedRecords {
-  /** Never used again for another log. 0: there is no such log. */
-  readonly id: number;
+export interface NamedRecords extends Lineage {
   readonly isClosed: boolean;
   readonly records: Records;
   /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
@@ -34,6 +34,7 @@ export interface NamedRecords {
 }
 
 interface Log extends NamedRecords {
+  epochs: readonly Epoch[];
   isClosed: boolean;
   records: Records;
   fence: number;
@@ -45,10 +46,11 @@ const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
 const MAX_CURSORS = 1000;
 
-const SNAPSHOT_VERSION = 3;
+const SNAPSHOT_VERSION = 4;
 const NO_CURSORS: Map<string, number> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
+  epochs: NO_EPOCHS,
   isClosed: false,
   records: new Records(new Ledger()),
   fence: 0,
@@ -60,6 +62,7 @@ export class LogTable {
   readonly ledger = new Ledger();
   readonly streams = new Streams({
     at: (name) => this.at(name),
+    isHeld: () => this.#isHeld,
     admits: () => this.admits(1),
     admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
@@ -75,15 +78,26 @@ export class LogTable {
   readonly #names = new SortedNames();
   /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
   #lastFence = 0;
+  /** Of logs and of their epochs. */
   #lastId = 0;
+  #isHeld = false;
   /** No part of the state. Null if no operation has come since `takeChanged`. */
   #changed: Set<string> | null = null;
 
-  /** See `StateMachine.takeChangedLogs`. */
+  /** See `LogsReport`. */
   takeChanged(): string | null {
     const changed = this.#changed;
     this.#changed = null;
     return changed === null ? null : [...changed].join(' ');
+  }
+
+  reportOf(changed: string | null): LogsReport {
+    return this.#isHeld ? { isHeld: true, changed } : changed;
+  }
+
+  /** Whether a restore has asked that nothing expire, and nobody has released that yet. */
+  get isHeld(): boolean {
+    return this.#isHeld;
   }
 
   get count(): number {
@@ -110,6 +124,17 @@ export class LogTable {
     if (this.ledger.openForBodies(pack, index)) this.#changed ??= new Set();
   }
 
+  /** See `StateMachine.clusterRestored`. Only a release ends a hold, so a held cluster can be restored or recovered in turn. */
+  clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
+    this.#isHeld ||= holds;
+    this.#lastId = Math.max(this.#lastId, index);
+    for (const log of this.#logs.values()) {
+      const firstIndex = log.records.nextIndex;
+      // An epoch that has no records here may have had some in the part that is lost, so it does not go on either.
+      log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
+    }
+  }
+
   apply(operation: Operation, context: EntryContext): Answer {
     const { index, timestampMillis } = context;
     this.#changed ??= new Set();
@@ -120,6 +145,7 @@ export class LogTable {
     if ('log' in operation) this.streams.expire(operation.log, timestampMillis);
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
+    if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
       if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
@@ -137,6 +163,8 @@ export class LogTable {
       case OPERATION.delete:
         this.#delete(operation.log);
         break;
+      case OPERATION.releaseHold:
+        return this.#releaseHold();
       case TIER_OPERATION.setRetention:
         return this.#setRetention(operation);
       case TIER_OPERATION.openPack:
@@ -145,6 +173,17 @@ export class LogTable {
         return applyPacking(this, operation);
     }
     return DONE;
+  }
+
+  #has({ log: name, logId, index }: RecordId): boolean {
+    const log = this.at(name);
+    return index < log.records.nextIndex && (logId === 0 || logId === logIdAt(log, index));
+  }
+
+  #releaseHold(): Answer {
+    const value = Number(this.#isHeld);
+    this.#isHeld = false;
+    return { status: STATUS.done, value };
   }
 
   #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
@@ -223,6 +262,7 @@ export class LogTable {
     if (found !== undefined) return found;
     const log: Log = {
       id: id ?? ++this.#lastId,
+      epochs: NO_EPOCHS,
       isClosed: false,
       records: new Records(this.ledger),
       fence: 0,
@@ -249,12 +289,14 @@ export class LogTable {
     this.ledger.write(head);
     head.u64(this.#lastFence);
     head.u64(this.#lastId);
+    head.u8(Number(this.#isHeld));
     head.u32(this.#logs.size);
     yield head.written();
-    for (const [name, { id, isClosed, records, fence, cursors }] of this.#logs) {
+    for (const [name, { id, epochs, isClosed, records, fence, cursors }] of this.#logs) {
       const writer = new ByteWriter(64);
       writer.ascii(name);
       writer.u64(id);
+      EPOCHS.write(writer, epochs);
       writer.u8(Number(isClosed));
       writer.u64(fence);
       writer.u32(cursors.size);
@@ -281,9 +323,11 @@ export class LogTable {
     this.ledger.restore(head);
     this.#lastFence = head.u64();
     this.#lastId = head.u64();
+    this.#isHeld = head.flag();
     for (let left = head.u32(); left > 0; left--) {
       const reader = new ByteReader(next());
       const log = this.#open(reader.ascii(NAME), reader.u64());
+      log.epochs = EPOCHS.read(reader);
       log.isClosed = reader.flag();
       log.fence = reader.u64();
       for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));

@@ -2,7 +2,7 @@
  * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
  * the lower kinds on to its named logs.
  */
-import { Entry, type EntryContext, type StateMachine, textOf } from '../../../service.ts';
+import { Entry, type EntryContext, type RestoreMark, type StateMachine, textOf } from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import {
   ALL_PASSED,
@@ -50,7 +50,7 @@ export class TypedMachine implements StateMachine {
     this.#hasApplied = true;
     const entry = new Entry(context.index, context.term, context.timestampMillis);
     return within(entry, () => {
-      this.#commands.fireDue(entry);
+      if (!this.#parts.logs.isHeld) this.#commands.fireDue(entry);
       if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
       return encodeOutcomes(this.#commands.call(calls, entry));
     });
@@ -60,9 +60,14 @@ export class TypedMachine implements StateMachine {
     this.#parts.logs.packOpened(pack, entry);
   }
 
+  /** The named logs keep the hold, also for the timers, so that one release ends it for both. */
+  clusterRestored(mark: RestoreMark, entry: EntryContext): void {
+    this.#parts.logs.clusterRestored(mark, entry);
+  }
+
   skipped(entry: EntryContext): void {
     this.#hasApplied = true;
-    this.#commands.skipped(entry);
+    if (!this.#parts.logs.isHeld) this.#commands.skipped(entry);
   }
 
   read(query: Uint8Array): Uint8Array {
@@ -86,10 +91,16 @@ export class TypedMachine implements StateMachine {
   }
 
   report(): Record<string, unknown> {
-    const logs = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
+    const { logs, timers } = this.#parts;
+    const changed = logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
-    const [{ figures }, unresolved] = [this.#parts.timers, this.#commands.unresolvedTimers];
-    return { logs, queries: logs !== null, timers: unresolved === 0 ? figures : { ...figures, unresolved } };
+    const figures = logs.isHeld ? { ...timers.figures, nextMillis: null } : timers.figures;
+    const unresolved = this.#commands.unresolvedTimers;
+    return {
+      logs: logs.reportOf(changed),
+      queries: changed !== null,
+      timers: unresolved === 0 ? figures : { ...figures, unresolved },
+    };
   }
 
   #answer(query: Uint8Array): CallOutcome[] {

@@ -4,7 +4,7 @@ import { formatCount, formatCounted, formatSpan, type ServiceStatus } from '../.
 /** The timers of a typed state machine. */
 export interface TimerFigures {
   readonly pending: number;
-  /** When the next one is due, in milliseconds since 1970 by the log's clock. */
+  /** When the next one is due, in milliseconds since 1970 by the log's clock. Null also while a restore holds them. */
   readonly nextMillis: number | null;
   /** How many have ever failed. The named log `failed-timers` has them. */
   readonly failed: number;

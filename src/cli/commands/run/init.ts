@@ -40,6 +40,8 @@ import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const NOT_ARCHIVED = 'the new cluster is not archived until its workers are started with --archive';
+const HELD =
+  'the expiry of named logs and the timers of typed machines are held until `scriptorium release`; Redis keys are not';
 
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
@@ -49,6 +51,9 @@ const options = {
     description: 'Begin with the history in this archive or export: s3://BUCKET/PREFIX or a folder.',
   }),
   until,
+  hold: toggle({
+    description: 'With --from: hold the expiry of named logs and the timers of typed machines until `release`.',
+  }),
   archiveKey,
   archive: url({
     description: "With --from: the new cluster's own archive, with the same key.",
@@ -112,6 +117,7 @@ async function fromArchive(
   const restored = await withArchive({ url, clusterId, keyFile: settings.archiveKey }, (archive) =>
     restore(archive, {
       until: settings.until,
+      hold: settings.hold,
       format: formatOptions(settings),
       progress: stepProgress(),
       signal: abortedWhenToldToStop(),
@@ -200,6 +206,7 @@ function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored):
     print(`the old records of its named logs are only in its own archive, ${cluster.restored.archive?.url}`);
   for (const { file, hash } of codes)
     if (cluster.restored?.signatures?.[hash] !== undefined) print(`the new authority vouches for ${file} (${hash})`);
+  if (cluster.restored?.holds === true) print(HELD);
   const code = codes.at(-1);
   if (code !== undefined)
     print(`its state machine was then ${code.file} (${code.hash}); start the workers with that code`);

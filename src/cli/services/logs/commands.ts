@@ -2,7 +2,7 @@
 
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
+import type { FollowOptions, NamedLog } from '../../../apps/logs/client/named-log.ts';
 import type { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { NAME } from '../../../apps/logs/format/operations.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
@@ -10,7 +10,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { defineCommand, type ParentCommand } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
-import { badOption, choice, integer, text, toggle } from '../../options/options.ts';
+import { badOption, choice, integer, type Settings, text, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printAll, printJson } from '../../output.ts';
 import { withLogs } from './reach-logs.ts';
@@ -99,11 +99,24 @@ const index = (description: string) =>
 
 const log = logName({ description: 'Name of the log.' });
 const fromIndex = index('First record to print; without it the oldest.');
+const after = text({
+  placeholder: 'logId:index',
+  rule: 'the logId and the index of a record, as --format json prints them',
+  test: (value) => /^\d{1,16}:\d{1,16}$/.test(value),
+})({ description: 'Go on after this record; refused if a restore or a deletion has lost it.' });
 const format = choice({
   description: 'A record is a line, a line of JSON with "text" or "base64", or a u32 length (little-endian) and bytes.',
   defaultValue: 'lines',
   choices: FORMATS,
 });
+
+function startOf(settings: Settings<{ fromIndex: typeof fromIndex; after: typeof after }>): FollowOptions {
+  const { fromIndex: from, after: record } = settings;
+  if (record === undefined) return from === undefined ? {} : { from };
+  if (from !== undefined) throw badOption('--from-index and --after exclude each other');
+  const [logId, index] = record.split(':').map(Number) as [number, number];
+  return { after: { logId, index } };
+}
 
 async function exists(logs: NamedLogs, name: string): Promise<boolean> {
   for await (const first of logs.list({ prefix: name })) return first === name;
@@ -156,6 +169,7 @@ const read = defineCommand({
   options: {
     log,
     fromIndex,
+    after,
     limit: integer({
       description: 'Records to print at most.',
       minimum: 1,
@@ -166,9 +180,9 @@ const read = defineCommand({
   },
   run: (settings) =>
     withLogs(settings, async (logs) => {
-      const { fromIndex: from, limit } = settings;
+      const { limit } = settings;
       const [found, printer] = [await existing(logs, settings.log!), printerOf(settings.format)];
-      const records = () => found.read({ ...(from && { from }), ...(limit && { limit }) });
+      const records = () => found.read({ ...startOf(settings), ...(limit && { limit }) });
       await printAll(process.stdout, records, (record) => printer(found.name, record));
     }),
 });
@@ -183,12 +197,14 @@ const follow = defineCommand({
     log,
     asPrefix: toggle({ description: 'Follow all logs whose names begin with this one, also later ones.' }),
     fromIndex,
+    after,
     format,
     ...clusterContacts,
   },
   async run(settings) {
-    const { asPrefix, fromIndex: from } = settings;
-    if (asPrefix && from !== undefined) throw badOption('--from-index is for one log, so not for --as-prefix');
+    const { asPrefix } = settings;
+    if (asPrefix && (settings.fromIndex ?? settings.after) !== undefined)
+      throw badOption('--after or --from-index is for one log, so not for --as-prefix');
     const [name, printer] = [settings.log!, printerOf(settings.format)];
     return await withLogs(settings, async (logs) => {
       if (asPrefix) {
@@ -196,7 +212,7 @@ const follow = defineCommand({
         return await printAll(process.stdout, records, (record) => printer(record.log, record));
       }
       if (!(await exists(logs, name))) note(`there is no log ${name} yet; waiting for it`);
-      const records = (signal: AbortSignal) => logs.log(name).follow({ ...(from && { from }), signal });
+      const records = (signal: AbortSignal) => logs.log(name).follow({ ...startOf(settings), signal });
       await printAll(process.stdout, records, (record) => printer(name, record));
     });
   },
@@ -279,6 +295,19 @@ const trim = defineCommand({
       else print(`dropped ${formatCounted(count, 'record')}; ${found.name} begins at ${firstIndex + count}`);
     });
   },
+});
+
+export const release = defineCommand({
+  name: 'release',
+  summary: 'let records expire and timers fire in a cluster that was restored with --hold',
+  examples: ['--cluster restored/cluster.json'],
+  options: { ...clusterContacts, json },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const released = await logs.releaseHold();
+      if (settings.json) printJson({ released });
+      else print(released ? 'released: what is overdue expires or fires now' : 'nothing was held');
+    }),
 });
 
 export const LOG_COMMANDS = [append, read, follow, list, trim];

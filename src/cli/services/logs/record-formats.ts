@@ -16,7 +16,7 @@ const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.
 
 /** The pieces that stand for a record of the log `log`. */
 export function encodeRecord(format: Format, log: string, record: LogRecord): readonly Uint8Array[] {
-  const { index, timestampMillis, bytes } = record;
+  const { logId, index, timestampMillis, bytes } = record;
   if (format === 'lines') return [bytes, NEWLINE];
   if (format === 'binary') {
     const length = Buffer.allocUnsafe(LENGTH_BYTES);
@@ -24,7 +24,7 @@ export function encodeRecord(format: Format, log: string, record: LogRecord): re
     return [length, bytes];
   }
   const content = isUtf8(bytes) ? { text: bufferOf(bytes).toString() } : { base64: bufferOf(bytes).toString('base64') };
-  return [Buffer.from(JSON.stringify({ log, index, timestampMillis, ...content })), NEWLINE];
+  return [Buffer.from(JSON.stringify({ log, index, logId, timestampMillis, ...content })), NEWLINE];
 }
 
 /** Cuts a stream of bytes into records. Its methods yield all records before a mistake, and then throw. */

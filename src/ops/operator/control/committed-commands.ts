@@ -109,8 +109,8 @@ const ATTEMPTS = 3;
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
- * @throws RANGE_GONE if commands that are wanted have been dropped; UNREACHABLE, CORRUPT, FORBIDDEN, WRONG_CLUSTER,
- * BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
+ * @throws RANGE_GONE if commands that are wanted have been dropped, or a restore has lost the entry before `from`; UNREACHABLE,
+ * CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
  */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
@@ -142,6 +142,8 @@ class Feed {
   readonly #scribes: StatusWatch;
   /** The first entry that is still wanted; undefined: the first that is there. */
   #from: Index | undefined;
+  /** The last entry that the caller has from elsewhere, perhaps from the cluster before a restore. */
+  #knownIndex: Index;
   #end: Index | undefined;
   #archive: Archive | null = null;
   /** Why the archive does not give the next command. */
@@ -153,6 +155,7 @@ class Feed {
     this.#peers = new Peers(access);
     this.#scribes = this.#peers.watchStatus(options.scribes);
     this.#from = options.from ?? (options.onSnapshot === undefined && options.since === undefined ? undefined : 1);
+    this.#knownIndex = (options.from ?? 1) - 1;
     if (options.live === true) this.#end = Number.POSITIVE_INFINITY;
   }
 
@@ -174,9 +177,15 @@ class Feed {
       const { reader, replacement } = beginning;
       // A replaced copy needs all that follows, also if the scribes that answer have only an older snapshot.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
-      if (replacement !== null) await onSnapshot?.(replacement);
+      if (replacement !== null) {
+        this.#knownIndex = 0;
+        await onSnapshot?.(replacement);
+      }
+      let lost: ScriptoriumError | null = null;
       try {
         for await (const batch of this.#batches(beginning)) {
+          lost = whyLost(this.#knownIndex, batch);
+          if (lost !== null) throw lost;
           if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
           for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
           if (lastIndex(batch) >= this.#from)
@@ -184,7 +193,7 @@ class Feed {
         }
         return;
       } catch (error) {
-        const mayBeginAgain = onSnapshot !== undefined || fruitless < ATTEMPTS;
+        const mayBeginAgain = lost === null && (onSnapshot !== undefined || fruitless < ATTEMPTS);
         if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE' || !mayBeginAgain) throw error;
       }
     }
@@ -285,6 +294,15 @@ class Feed {
     const { id, timestampMillis } = snapshot;
     return { reader, replacement: before ? null : { ...id, timestampMillis, pieces: machinePieces(consumed(blocks)) } };
   }
+}
+
+/** An index that a restore has leapt over was given out in another history, whose commands the caller's copy has. */
+function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
+  if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;
+  return new ScriptoriumError(
+    'RANGE_GONE',
+    `the cluster was restored up to entry ${restored.lastIndex}, so entry ${index} is lost; undo what you have read after that and go on from ${restored.lastIndex + 1}, or begin again`,
+  );
 }
 
 /** Scribes hear of a commit a heartbeat later, so the leader is asked too: what it has acknowledged must be read. */

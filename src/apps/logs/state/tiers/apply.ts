@@ -15,6 +15,8 @@ import type { Ledger } from './ledger.ts';
 /** What this folder needs of the table of logs. */
 export interface Logs {
   readonly ledger: Ledger;
+  /** While it is, retention drops nothing. */
+  readonly isHeld: boolean;
   at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Records };
   namesFrom(name: string): Iterable<string>;
 }
@@ -45,6 +47,7 @@ function commit(logs: Logs, { pack, moves }: CommitPack): Answer {
 }
 
 function cut(logs: Logs, operation: Cut): Answer {
+  if (logs.isHeld) return STALE; // a new leader plans while it still applies the log before the restore
   const records = recordsOf(logs, operation);
   const { maxAgeMillis, maxBytes } = operation.retention;
   if (records === null || records.retention.maxAgeMillis !== maxAgeMillis || records.retention.maxBytes !== maxBytes)

@@ -24,11 +24,12 @@ const GROWTH = 4;
 /** A large append is not written again for the sake of merging, unless all logs have so many extents. Each takes 48 bytes. */
 const MAX_EXTENTS = 2 ** 20;
 
-export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, logs.ledger).sweep(logs);
+export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, logs).sweep(logs);
 
 class Planner {
   readonly #query: PlanQuery;
   readonly #ledger: Ledger;
+  readonly #isHeld: boolean;
   readonly #extentBytes: number;
   readonly #victims: ReadonlySet<number>;
   readonly #plan = emptyPlan();
@@ -36,7 +37,8 @@ class Planner {
   #planned = 0;
   #visits = 0;
 
-  constructor(query: PlanQuery, ledger: Ledger) {
+  constructor(query: PlanQuery, { ledger, isHeld }: Pick<Logs, 'ledger' | 'isHeld'>) {
+    this.#isHeld = isHeld;
     this.#ledger = ledger;
     this.#query = query;
     this.#extentBytes = Math.max(1, Math.min(query.extentBytes, MAX_EXTENT_BYTES));
@@ -94,12 +96,12 @@ class Planner {
   }
 
   #tidy(identity: LogIdentity, records: Records, start: number): number | null {
-    const trim = start === 0 ? trimOf(identity, records, this.#query.nowMillis) : null;
+    const trim = start === 0 && !this.#isHeld ? trimOf(identity, records, this.#query.nowMillis) : null;
     if (trim !== null) {
       this.#plan.trims.push(trim);
       this.#count(trim.extent?.bytes ?? 0);
     }
-    this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
+    if (!this.#isHeld) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
     for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
       if (this.#isFull) return records.extents.at(position).firstIndex;
       const extents = this.#repackAt(records, position);
@@ -158,7 +160,7 @@ keepShape(
       enoughBytes: 0,
       nowMillis: 0,
     },
-    new Ledger(),
+    { ledger: new Ledger(), isHeld: false },
   ),
 );
 
