@@ -108,9 +108,9 @@ async function archiveOf(
   return url;
 }
 
-const restoring = (options: ClusterOptions, url: string, index: number): ClusterOptions => ({
+const restoring = (options: ClusterOptions, url: string, index: number, ...flags: string[]): ClusterOptions => ({
   ...options,
-  initFlags: ['--from', url, '--until', `${index}`],
+  initFlags: ['--from', url, '--until', `${index}`, ...flags],
 });
 
 async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<T>): Promise<T> {
@@ -174,7 +174,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
 });
 
-test('named logs, whose records are in packs', async () => {
+test('named logs, whose records are in packs, with expiry held', async () => {
   const options = { ...SMALL, machine: 'scriptorium/logs' };
   const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
   const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
@@ -195,11 +195,19 @@ test('named logs, whose records are in packs', async () => {
       await log.delete();
     }),
   );
-  await Cluster.with(restoring(options, url, index), (cluster) =>
+  await Cluster.with(restoring(options, url, index, '--hold'), (cluster) =>
     withLog(cluster, async (log) => {
+      await log.setRetention({ maxAgeMillis: 1 });
+      assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /expiry and timers are held/);
       const read: string[] = [];
       for await (const { bytes } of log.read()) read.push(Buffer.from(bytes).toString());
       assert.ok(read.length === records.length && read.every((record, at) => record === records[at]));
+      assert.match(await operate(cluster, 'release'), /^released/);
+      await until('retention', async () => (await log.status()).firstIndex > records.length || undefined);
+
+      const where = { clusterId: cluster.clusterId, scribes: [cluster.scribes[0]!.address] };
+      await assert.rejects(committedCommands({ ...where, from: index + 2 }).next(), /was restored up to entry/);
+      for await (const command of committedCommands({ ...where, from: index + 1 })) assert.ok(command.index > 2 ** 31);
     }),
   );
 });

@@ -17,6 +17,7 @@ import {
   encodeBatch,
   encodeBatchInPlace,
   encodeConfigurationBatch,
+  encodeRestoreMark,
   MAX_SECTION_BYTES,
 } from '../../src/wire/batch/batch.ts';
 import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
@@ -113,6 +114,7 @@ describe('batch codec', () => {
     const forgeries = [
       encodeBatch({ ...place, kind: 'noop', count: 2, section: two }),
       encodeBatch({ ...place, kind: 'noop', count: 1, section: encodeEntry(Buffer.from('x')) }),
+      encodeRestoreMark(place, { lastIndex: place.firstIndex, holds: false }),
     ];
     for (const { bytes: forgery } of forgeries) assert.throws(() => decodeBatch(forgery), BAD_BATCH);
     const asConfiguration = (entries: Uint8Array) =>

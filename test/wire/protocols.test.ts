@@ -81,6 +81,12 @@ describe('P39: the previous protocol', () => {
     );
   });
 
+  it('reads the mark of a restore as an empty no-op', () => {
+    const mark = BATCHES.restoreMark;
+    const [batch] = entriesIn(PROTOCOL_MIN, { ...MESSAGES.readReply, batches: [mark] }).batches;
+    assert.deepEqual([batch!.firstIndex, batch!.bytes.length], [mark.firstIndex, BATCHES.noop.bytes.length]);
+  });
+
   it('loses its link if it sends what is newer', () => {
     const reasons: string[] = [];
     const link = { close: (_code: number, reason: string) => void reasons.push(reason) } as Link;

@@ -8,6 +8,7 @@ import {
   encodeBulkInPlace,
   encodeConfigurationBatch,
   encodeNoopBatch,
+  encodeRestoreMark,
   encodeSkipBatch,
   encodeSwapBatch,
 } from '../../src/wire/batch/batch.ts';
@@ -85,6 +86,7 @@ export const BATCHES = {
   }),
   command: encodeBatch({ ...place(7, 42), kind: 'command', count: commands.count, section: commands.section }),
   configuration: encodeConfigurationBatch(place(8, 45), configuration),
+  restoreMark: encodeRestoreMark(place(8, 2 ** 33), { lastIndex: 45, holds: true }),
   skip: encodeSkipBatch(place(8, 46), 42),
   swap: encodeSwapBatch(place(8, 46), { from: { file: 'shop-1.js', hash: INCARNATION }, to: SHOP }),
   'configuration-target': encodeConfigurationBatch(place(9, 46), { ...configuration, target: { scribes: changed } }),

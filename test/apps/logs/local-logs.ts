@@ -96,12 +96,21 @@ export class LocalLogs {
   }
 
   /** Goes on with a new state machine from a snapshot of the old one. */
-  restart(): void {
-    const pieces = this.#pieces();
+  restart(pieces = this.#pieces()): void {
     this.#machine = createNamedLogs();
     this.#machine.restore?.(pieces);
     this.server.stop();
     this.server = this.#serve();
+  }
+
+  /** Returns a function that restores the cluster to the present moment. */
+  backUp(): (holds?: boolean) => void {
+    const [pieces, lastIndex] = [this.#pieces(), this.index];
+    return (holds = false) => {
+      this.restart(pieces.map((piece) => piece.slice()));
+      this.index += 2 ** 32;
+      this.#machine.clusterRestored?.({ lastIndex, holds }, new Entry(this.index, 1, this.now));
+    };
   }
 
   #pieces(): Uint8Array[] {

@@ -398,6 +398,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /packing named logs fails/,
   ],
   [
+    'a hold',
+    { w1: running(logsStatus({ ...LOGS, isHeld: true })) },
+    'held-expiry',
+    'the cluster',
+    /held since a restore/,
+  ],
+  [
     'a timer that is late',
     { w1: running(timersStatus({ ...TIMERS, lateMillis: 12_000 })) },
     'late-timers',

@@ -1,6 +1,7 @@
 /** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
@@ -23,6 +24,7 @@ const WRONG_ORIGIN = {
 
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ZONE_MUTANTS,
+  ...EPOCH_MUTANTS,
   ...RESTART_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',

@@ -6,6 +6,7 @@ import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
+import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
@@ -446,6 +447,8 @@ export const SCENARIOS = {
   pausedWorker,
   smallDisks,
   restore,
+  epochs,
+  heldRestore,
   members,
   zoneLoss,
   spares,

@@ -184,6 +184,8 @@ function checkTogether(settings: Settings<typeof options>): void {
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
+  if (settings.hold && (from === undefined || only !== undefined))
+    throw badOption('--hold goes with --from; with --only, the cluster file says whether the cluster is held');
   if (
     (settings.archive ?? settings.archiveDays ?? settings.archiveTiering) !== undefined &&
     (from === undefined || only !== undefined)

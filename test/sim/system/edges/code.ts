@@ -16,6 +16,8 @@ export const COMPILED = join(ROOT, 'dist', 'src');
 const CALLED = {
   'index.js': () => import('../../../../src/index.ts'),
   'logs.js': () => import('../../../../src/logs.ts'),
+  'machine.js': () => import('../../../../src/machine.ts'),
+  'apps/streams/server.js': () => import('../../../../src/apps/streams/server.ts'),
   'apps/logs/state/machine.js': () => import('../../../../src/apps/logs/state/machine.ts'),
   'node/machine/thread.js': () => import('../../../../src/node/machine/thread.ts'),
   'ops/operator/control/snapshots.js': () => import('../../../../src/ops/operator/control/snapshots.ts'),
@@ -36,6 +38,8 @@ export type Modules = { [Name in keyof typeof CALLED]: Awaited<ReturnType<(typeo
 
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
 const REPLACED = [
+  'apps/streams/http/port.js',
+  'apps/typed/runtime/ambient.js',
   'base/addon/binary.js',
   'ops/archive/store/open.js',
   'net/links/transport/select.js',

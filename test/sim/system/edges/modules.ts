@@ -4,6 +4,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32c, sumBlocks } from '../../../../src/base/addon/addon.ts';
 import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/code.ts';
+import { ALARMS, alarmsIn } from './alarms.ts';
 import type { Descriptor } from './folder.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
@@ -12,7 +13,7 @@ import { mailboxes, poolsOf, threadsOf } from './threads.ts';
 
 const real = createRequire(import.meta.url);
 /** These only compute. */
-const PURE = ['node:buffer', 'node:events', 'node:path', 'node:url', 'node:util', 'node:zlib'];
+const PURE = ['node:assert', 'node:buffer', 'node:events', 'node:path', 'node:url', 'node:util', 'node:zlib'];
 const GIBIBYTE = 2 ** 30;
 
 export function modulesFor(owner: Process): (name: string) => unknown {
@@ -50,10 +51,22 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:node/machine/mailbox.js': () => mailboxes,
     'simulated:node/machine/programs/load.js': () => ({
-      // The only built-in state machine that is simulated comes from the thread's copy of the code, which has the mutants.
-      loadProgram: async (program: Program) =>
-        'module' in program ? owner.load('apps/logs/state/machine.js').default : evaluate(program.text, owner),
+      // Built-in state machines come from the thread's copy of the code, which has the mutants.
+      loadProgram: async (program: Program) => {
+        if (!('module' in program)) return evaluate(program.text, owner);
+        return program.module === ALARMS.module.href
+          ? alarmsIn(owner)
+          : owner.load('apps/logs/state/machine.js').default;
+      },
       rethrowExplained: (error: unknown) => Promise.reject(error),
+    }),
+    // The real one replaces globals, which all simulated processes share.
+    'simulated:apps/typed/runtime/ambient.js': () => ({
+      guardAmbient() {},
+      replace() {},
+      within: (_scope: unknown, work: () => unknown) => work(),
+      refusalCount: () => 0,
+      framesOf: () => [],
     }),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
