@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { FleetFile, HostEntry } from './fleet-file.ts';
+import { refuseUnsafePath, UNSAFE_PATH } from './safe-path.ts';
 import { sh } from './shell.ts';
 import { type Finished, type SessionOptions, SSH_FAILED, Ssh } from './ssh.ts';
 
@@ -84,8 +85,9 @@ export class Host {
     return this.#ssh.run(this.#marked(script), { ...options, holdsInput: true });
   }
 
+  /** Owners and modes can change at any time, so every script checks them first. */
   #marked(script: string): string {
-    return `export ${PROCESS_MARK}=${sh`${this.#fleetId}`}\n${script}`;
+    return `export ${PROCESS_MARK}=${sh`${this.#fleetId}`}\n${refuseUnsafePath(this.root)}\n${script}`;
   }
 }
 
@@ -99,10 +101,11 @@ export const lastLines = (text: string): string =>
     .replace(/\p{Cc}/gu, '\ufffd')
     .slice(-800);
 
-/** Returns the standard output. Throws UNREACHABLE if `ssh` has failed, and `failure` if the script has. */
+/** Returns the standard output. Throws UNREACHABLE if `ssh` has failed, FORBIDDEN for an unsafe folder, and else `failure`. */
 export function outputOf(what: string, { code, stdout, stderr }: Finished, failure: ErrorCode = 'IO_ERROR'): string {
   if (code === 0) return stdout;
   const why = lastLines(stderr) || `exit code ${code}`;
+  if (code === UNSAFE_PATH) throw new ScriptoriumError('FORBIDDEN', why);
   throw new ScriptoriumError(code === SSH_FAILED ? 'UNREACHABLE' : failure, `cannot ${what}: ${why}`);
 }
 

@@ -23,9 +23,10 @@ export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
   await host.must(
     `make ${root}`,
     sh`if [ -w ${fleet.file.directory} ]; then mkdir -p ${root}
-      else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi
-      echo ${text} > ${path}`,
+      else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi`,
   );
+  // In a script of its own, which checks the owner again: another user may have made the folder a moment earlier.
+  await host.must(`mark ${root}`, sh`echo ${text} > ${path}`);
 }
 
 const isThere = async (host: Host, path: string): Promise<boolean> =>

@@ -18,20 +18,14 @@ export const markerOf = (fleet: Fleet, host: Host) => ({
   text: `made by scriptorium fleet ${fleet.file.fleetId} for scribe ${fleet.serversOn(host)[0].id}`,
 });
 
-/** Sh text that succeeds if another user owns the folder. Anybody can write a marker, and scripts in it are run as root. */
-export const isOthers = ({ root, entry }: Host): string => sh`case $(stat -c %u ${root} 2>/dev/null || echo 0) in
-    (0|"$(id -u)"|"\${SUDO_UID-}"|"$(id -u ${entry.user} 2>/dev/null)") false ;;
-  esac`;
-
 /** Prints `none`, `ours` or `foreign`. An empty folder with the fleet's id in its name is left of an interruption. */
 export function folderState(fleet: Fleet, host: Host): string {
   const { path, text } = markerOf(fleet, host);
-  return `if ${isOthers(host)}; then echo foreign
-    ${sh`elif [ -L ${host.root} ]; then echo foreign
+  return sh`if [ -L ${host.root} ]; then echo foreign
     elif [ ! -e ${host.root} ]; then echo none
     elif [ "$(cat ${path} 2>/dev/null)" = ${text} ]; then echo ours
     elif names=$(ls -A ${host.root}) && [ -d ${host.root} ] && [ ! -s ${path} ] && [ -z "\${names#FLEET}" ]; then echo none
-    else echo foreign; fi`}`;
+    else echo foreign; fi`;
 }
 
 export interface HostFacts {
@@ -75,7 +69,6 @@ function scriptOf(fleet: Fleet, host: Host): string {
     [ -L ${filesOf(scribe).process} ] && say run yes
     [ -L ${filesOf(worker).release} ] && say release "$(basename "$(readlink ${host.path('package')})")"
     [ -d ${directory} ] || exit 0
-    say open "$(find ${`${directory}/.`} -maxdepth 0 -perm -0002 ! -perm -1000)"
     say fileSystem "$(df -PT ${directory} | awk 'NR == 2 { print $2 }')"
     say free "$(df -Pk ${directory} | awk 'NR == 2 { print $4 }')"
     if [ -w ${directory} ]; then say writable yes; sudo=; elif [ -n "$sudo" ]; then say writable yes; fi
@@ -123,9 +116,7 @@ function* defectsOfSystem(said: Said, { system, node }: HostFacts): Iterable<Def
 function* defectsOfDirectory({ file }: Fleet, host: Host, said: Said, facts: HostFacts): Iterable<Defect> {
   const { directory, port, phase } = file;
   if (said.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
-  if (said.open) yield ['FORBIDDEN', `any user there could swap the fleet's scripts: run \`chmod +t\` on ${directory}`];
-  if (said.folder === 'foreign')
-    yield ['NOT_EMPTY', `${host.root} is another user's or lacks the marker of this host: move it away`];
+  if (said.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
   if (facts.hasRun && phase === 'preparing')
     yield ['WRONG_IDENTITY', 'its scribe has run, which fleet.json does not know: use the newest copy of that file'];
   if (said.folder !== 'none') return;

@@ -48,7 +48,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await hosts.run(vm3, 'chmod +x /usr/local/bin/uname');
   await refused(UP, 4, /plain@vm2: plain may not write/, /vm3: this package has no journal for linux-s390x-glibc/);
   await hosts.run(vm2, sh`chmod 777 ${DIRECTORY}`);
-  await refused(UP, 1, /vm2: any user there could swap/);
+  await refused(UP, 1, /vm2: another user there could swap/);
   await hosts.run(vm2, sh`chmod 755 ${DIRECTORY}`);
   assert.equal(existsSync(local('fleet')), false);
   await hosts.run(vm2, sh`chown plain ${DIRECTORY}`);

@@ -1,6 +1,6 @@
 /** The texts and archives that `fleet` sends, given to the real `sh`, `tar` and `systemd-analyze`. */
 import assert from 'node:assert/strict';
-import { chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
@@ -8,6 +8,7 @@ import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
 import { tarOf } from '../../../src/tools/fleet/release.ts';
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
+import { Ssh } from '../../../src/tools/fleet/ssh.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
@@ -45,9 +46,31 @@ test("a folder is the fleet's only with the marker of this very host", async () 
   assert.equal(await state(), 'foreign');
   writeFileSync(markerOf(fleet, host).path, markerOf(fleet, host).text);
   assert.equal(await state(), 'ours');
-  if (process.getuid?.() !== 0) return;
-  chownSync(host.root, 12_345, 12_345);
-  assert.equal(await state(), 'foreign', 'anybody can write a marker');
+});
+
+test('nothing is run on a host where another user could swap the folder', async (context) => {
+  context.mock.method(Ssh.prototype, 'run', (script: string) => runCommand('sh', '-c', script));
+  const runAfter = async (change: string): Promise<string> => {
+    const top = join(temporaryDirectory(), AWFUL);
+    const host = new Fleet(scratch, { ...fleet.file, directory: join(top, 'mnt', 'disk') }).hosts[0]!;
+    await printedBy(`${sh`umask 022; mkdir -p ${host.root}; cd ${top}`}; ${change}`);
+    return await host.must('greet', 'printf hello');
+  };
+  const linked = 'mkdir far; mv mnt/disk far; ln -s ../far/disk mnt';
+  for (const change of ['true', 'rm -r mnt', 'chmod 1777 mnt mnt/disk', linked])
+    assert.equal(await runAfter(change), 'hello', change);
+  const owners = ['chown 12345 mnt', 'chown 12345 mnt/disk/*', `${linked}; chown -h 12345 mnt/disk`];
+  for (const change of [
+    'chmod o+w mnt/disk',
+    'chmod g+w mnt/disk',
+    'chmod o+w mnt',
+    'chmod 1777 mnt/disk/*',
+    `${linked}; chmod o+w far`,
+    `${linked}; mkdir -m 777 via; mv mnt/disk via; ln -s "$PWD/via/disk" mnt`,
+    'rm -r mnt; ln -s mnt mnt',
+    ...(process.getuid?.() === 0 ? owners : []),
+  ])
+    await assert.rejects(runAfter(change), { code: 'FORBIDDEN', message: /could swap/ }, change);
 });
 
 test('tar reads the archive, also with long paths and with files that fill their last block', async () => {

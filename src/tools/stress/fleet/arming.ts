@@ -5,7 +5,6 @@
 import { allEnded } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
-import { isOthers } from '../../fleet/probe.ts';
 import { quote } from '../../fleet/shell.ts';
 
 /** The watchdog undoes a fault after so long. No fault is held for more than 4 s. */
@@ -73,8 +72,7 @@ const undoAll = (pattern: string): string =>
 /** Ends what an earlier run has left on a host: its watchdog may have died in a reboot. Resolves to whether there was any. */
 export async function undoLeftovers(host: Host): Promise<boolean> {
   const scripts = `${quote(host.root)}/undo/stress-*.sh`;
-  const script = `if ${isOthers(host)}; then echo ${quote(`${host.root} is another user's`)} >&2; exit 1; fi
-ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`;
+  const script = `ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`;
   return (await runOn(host, 'undo the faults of an earlier run', script)) !== '';
 }
 
