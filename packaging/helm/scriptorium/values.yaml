@@ -2,7 +2,8 @@
 image: ""
 
 # A Secret of your own, with the key `token`. The chart makes none: one that changed with an upgrade would part the servers.
-secretName: scriptorium
+# Empty: RELEASE-token. Give no two releases the same one: whoever has it commands both clusters.
+secretName: ""
 
 scribes:
   # To lower it, run `members remove` first.

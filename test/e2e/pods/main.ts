@@ -39,6 +39,7 @@ function render(file: string): Template {
   const args = ['template', 'shop', CHART, '--set', 'image=scriptorium', '--show-only', `templates/${file}`];
   const text = execFileSync('helm', args, { encoding: 'utf8' });
   const field = (pattern: RegExp): string => pattern.exec(text)?.[1] ?? assert.fail(`${file} has no ${pattern}`);
+  assert.equal(field(/secretName: "(.*?)"/), 'shop-token', 'each release has a secret of its own');
   const mounts = [...text.matchAll(/name: (data|secret), mountPath: ([\w/]+)/g)];
   return {
     args: JSON.parse(field(/^ +args: (.*)$/m)),

@@ -26,7 +26,7 @@ securityContext:
   seccompProfile: { type: RuntimeDefault }
 volumes:
   - name: secret
-    secret: { secretName: {{ .Values.secretName | quote }}, defaultMode: 288 }
+    secret: { secretName: {{ .Values.secretName | default (printf "%s-token" .Release.Name) | quote }}, defaultMode: 288 }
   - name: temporary
     emptyDir: {}
 {{- end -}}
