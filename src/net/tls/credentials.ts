@@ -58,6 +58,7 @@ const PURPOSES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3
 
 const startOf = ({ validFrom }: X509Certificate): number => Date.parse(validFrom);
 const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+const isRoot = ({ subject, issuer }: X509Certificate): boolean => subject === issuer;
 
 /** The certificates that a peer has shown. */
 function shownWith(certificate: X509Certificate): Chain {
@@ -82,7 +83,7 @@ function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   const chain = shown.slice(0, 1);
   for (let last = chain[0]; last !== undefined && chain.length < MAX_LENGTH; ) {
     const issued = last;
-    if (authorities.includes(issued) && issued.subject === issued.issuer) break;
+    if (authorities.includes(issued) && isRoot(issued)) break;
     last = issuers.find((issuer) => !chain.includes(issuer) && isSignedBy(issued, issuer));
     if (last !== undefined) chain.push(last);
   }
@@ -90,6 +91,16 @@ function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
 }
 
 const isTrusted = (chain: Chain, authorities: Chain): boolean => chain.some((one) => authorities.includes(one));
+
+/** A handshake accepts only a chain that ends at a root in `ca.crt`, so an intermediate without its root would admit nobody. */
+function checkRoots(authorities: Chain, shown: Chain): void {
+  for (const authority of authorities) {
+    const last = chainOf([authority, ...shown], authorities, systemClock.wallMillis()).at(-1)!;
+    if (isRoot(last) && authorities.includes(last)) continue;
+    const [own, missing] = [authority.subject, last.issuer].map((name) => name?.replaceAll('\n', ', '));
+    throw new Error(`ca.crt has the intermediate authority ${own} without its root; add the certificate of ${missing}`);
+  }
+}
 
 const firstToEnd = (chain: Chain): X509Certificate =>
   chain.reduce((first, one) => (endOf(one) < endOf(first) ? one : first));
@@ -404,6 +415,7 @@ function materialOf(directory: string, { key, certificates, bundle }: Certificat
     const authorities = certificatesIn(bundle);
     if (own === undefined || authorities.length === 0) throw new Error('tls.crt or ca.crt holds no certificate');
     if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('tls.key does not fit tls.crt');
+    checkRoots(authorities, chain);
     const name = nameIn(own);
     if (name === null) throw new Error('tls.crt names nobody; `scriptorium certificate` makes one that does');
     // Where two files were joined without a line break, OpenSSL silently stops at the first certificate.

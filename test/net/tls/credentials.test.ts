@@ -12,6 +12,8 @@ import { hasOwnIssuer, signCode, whyNotSigned } from '../../../src/net/tls/code-
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { createAuthority } from '../../../src/net/tls/issue.ts';
 import { certificatesIn } from '../../../src/net/tls/signatures.ts';
+import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { CLUSTER, LinkNode } from '../links/link-nodes.ts';
 import { certified, newAuthority } from './certified.ts';
 
@@ -49,6 +51,35 @@ test('N10: a server refuses a certificate that the others would refuse', async (
     const credentials = await open(context, directory);
     assert.throws(() => credentials.checkServes(server), bad(reason));
   }
+});
+
+test('N10: an intermediate authority is refused without its root, and used with it', {
+  skip: missing('openssl'),
+}, async (context) => {
+  const folder = temporaryDirectory();
+  const make = async (name: string, ...signer: readonly string[]) => {
+    const [certificate, key] = [join(folder, name), join(folder, `${name}.key`)];
+    const kind = ['-x509', '-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
+    await runCommand('openssl', 'req', ...kind, '-subj', `/CN=${name}`, '-out', certificate, '-keyout', key, ...signer);
+    return { certificate: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
+  };
+  const root = await make('root');
+  const team = await make('team', '-CA', join(folder, 'root'), '-CAkey', join(folder, 'root.key'));
+  for (const bundle of [[team], [await newAuthority(), team]])
+    await assert.rejects(open(context, certified(team, {}, bundle)), bad(/CN=team without its root; add .* CN=root/));
+  const node = async (role: 'scribe' | 'worker', key: string): Promise<LinkNode> => {
+    const credentials = await open(context, certified(team, { role, id: `node-${key}` }, [team, root]));
+    const made = new LinkNode({
+      transport: await selectTransport('auto', { credentials, insecure: false }),
+      role,
+      key,
+    });
+    context.after(() => made.links.close());
+    return made;
+  };
+  const [scribe, worker] = [await node('scribe', 'a0'), await node('worker', 'b0')];
+  worker.want(await scribe.listen());
+  await worker.untilCount('up', 1);
 });
 
 for (const [what, authorityDays, days] of [
