@@ -27,7 +27,7 @@ export interface CommitBarrierOptions {
   /** Asks the server for the offset at which its stream ends now. That is never inside a command or a transaction. */
   askOffset(): Promise<number>;
   /** Completes effects that are inexact. What it adds is committed with them. */
-  readonly repair?: Pick<Repair, 'see' | 'isDue' | 'run'>;
+  readonly repair?: Pick<Repair, 'catchUp' | 'see' | 'isDue' | 'run'>;
   /** Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
@@ -186,6 +186,8 @@ export class CommitBarrier {
         this.#moreReceived = resolve;
       });
     }
+    const catchingUp = this.#options.repair?.catchUp();
+    if (catchingUp) await catchingUp;
     const effects = this.#take(offset - this.#cut);
     this.#options.repair?.see(effects);
     return effects;

@@ -35,8 +35,8 @@ export interface HeldConnectionOptions {
   readonly early: readonly Buffer[];
   /** Sees all replies when they are released. */
   watch(replies: Buffer): void;
-  /** Sees all requests. */
-  inspect?(requests: Buffer): void;
+  /** Sees all requests. They wait for the promise that it may return. If that rejects, the connection ends without them. */
+  inspect?(requests: Buffer): Promise<void> | null;
   /** Gets all replies when they come, and returns what is held in their place. */
   edit?(replies: Buffer): Buffer;
 }
@@ -83,8 +83,15 @@ export class HeldConnection implements Draining {
     client.on('drain', () => this.#readReplies());
     client.on('close', () => this.destroy());
     const received = (requests: Buffer): void => {
+      const ready = inspect?.(requests);
+      if (ready) {
+        server.cork();
+        ready.then(
+          () => server.uncork(),
+          () => server.destroy(),
+        );
+      }
       this.#pass(requests);
-      inspect?.(requests);
     };
     readRequests(client, early, { received, ended: () => this.#finish() });
   }

@@ -81,8 +81,7 @@ export class Primary {
   }
 
   async takeOver(): Promise<void> {
-    this.#repair.keepAlive();
-    await this.#stream.takeOver();
+    await Promise.all([this.#repair.start(), this.#stream.takeOver()]);
     if (this.#state === 'new') this.#state = 'open';
   }
 

@@ -25,6 +25,8 @@ import {
 } from './servers.ts';
 
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
+const POLLING_LIBRARY = `#!lua name=polling
+redis.register_function('poll', function(keys) redis.call('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', keys[1], '>') end)`;
 const LARGE = 'x'.repeat(5 * 1024 * 1024);
 
 /** Commands whose effects depend on chance, on the time and on scripts, and a value that is larger than a log entry. */
@@ -126,6 +128,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
     });
 
     await context.test('R25: new workers get the state from a snapshot and the log after it', async () => {
+      await direct.call('FUNCTION', 'LOAD', POLLING_LIBRARY);
       // The stream of effects names a database only when it changes, so a snapshot must remember it.
       await direct.call('SELECT', '5');
       await direct.call('SET', 'before', 'snapshot');
@@ -158,6 +161,19 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       await sameState(cluster);
       assert.equal(await askOwnServer(cluster, leader.id, 'get', 'counted'), `${counted}`);
     });
+
+    await context.test(
+      'a consumer reaches all servers although a function of an earlier term has made it',
+      async () => {
+        const redis = await RedisClient.connect((await cluster.leader()).redis);
+        await redis.call('XGROUP', 'CREATE', 'events', 'all', '$');
+        await redis.call('FCALL', 'poll', '1', 'events');
+        await redis.call('SET', 'polled', 'yes');
+        await sameState(cluster);
+        for (const { id } of cluster.workers)
+          assert.match(await askOwnServer(cluster, id, 'xinfo', 'consumers', 'events', 'all'), /ann/);
+      },
+    );
 
     await context.test('M07: a worker whose server can do less than the writer of the log does not start', async () => {
       await cluster.process(leader.id).killHard();

@@ -1,23 +1,25 @@
 /** Random commands are replayed late, and the contents compared. The variable REDIS_SERVER names another server to try. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { describe, type TestContext, test } from 'node:test';
 import type { Guard } from '../../../src/apps/redis/exactness/table.ts';
+import { missing } from '../../../src/tools/cluster/command.ts';
 import { budget } from '../../harness/tier.ts';
 import { type Outcome, type RunOptions, runDifferential } from './differential/run.ts';
-import { NEEDS_REDIS, REDIS_SERVER } from './servers.ts';
+import { REDIS_SERVER } from './servers.ts';
 
-type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis'>;
+type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis' | 'scripted'>;
 
 /**
  * For each guard and each refusal, a run that must find a difference when it is taken out, and none while it is in. Without
  * the guard `empty-node`, the server would end.
  */
-const CONTROLS: Readonly<Record<Exclude<Guard, 'empty-node'> | 'vadd' | 'xdelex', Control>> = {
+const CONTROLS: Readonly<Record<Exclude<Guard, 'empty-node'> | 'bitfield' | 'vadd' | 'xdelex', Control>> = {
   sort: { only: /^(?:SADD \$set \$m \$m|SORT)/, count: 3000 },
-  consumers: { only: /^X(?:GROUP CREATE |READGROUP|CLAIM|AUTOCLAIM|ADD \$stream \$next)/, count: 600 },
+  consumers: { only: /^X(?:GROUP CREATE |READGROUP|CLAIM|AUTOCLAIM|ADD \$stream \$next)/, count: 600, scripted: 0 },
   'field-expiry': { only: /^H/, count: 4000 },
   'idempotent-add': { only: /\$once/, count: 3000, pauseMillis: 2500 },
   trim: { only: /^X(?:ADD \$stream|TRIM)/, count: 4000 },
+  bitfield: { only: /^(?:BITFIELD|GETSET)/, count: 300 },
   vadd: { only: /^V|^INCRBYFLOAT/, count: 600 },
   xdelex: { only: /^X(?:GROUP CREATE |READGROUP GROUP \$group \$m _|DEL|ADD \$stream \$next)/, count: 12_000 },
 };
@@ -29,20 +31,30 @@ function assertSame({ differences: [first], history }: Outcome): void {
   assert.fail([first, ...(family === undefined ? [] : history(family).slice(-25))].join('\n').replaceAll('\r\n', ' '));
 }
 
-test('random commands that are replayed late give the same contents', NEEDS_REDIS, async (context) => {
+async function compareOn(program: string, context: TestContext): Promise<void> {
   let guards: readonly string[] = [];
   for (let seed = 1; seed <= budget(1, 8); seed++) {
-    const outcome = await runDifferential({ program: REDIS_SERVER, seed, count: budget(4000, 25_000) });
+    const outcome = await runDifferential({ program, seed, count: budget(4000, 25_000) });
     assertSame(outcome);
     guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];
   }
+  await context.test('also if only scripts make consumers', async () =>
+    assertSame(await runDifferential({ program, seed: 1, ...CONTROLS.consumers, scripted: 1 })),
+  );
   // Which other guards there are depends on the server's version.
   assert.ok(guards.includes('sort'), `${guards}`);
-  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => guards.includes(name)))
+  // That each guard is needed is shown for the further servers only in a soak.
+  const provesNeed = program === REDIS_SERVER || budget(false, true);
+  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => provesNeed && guards.includes(name)))
     await context.test(`the contents differ only without the guard for ${without}`, async () => {
-      const run = { program: REDIS_SERVER, seed: 1, ...control };
+      const run = { program, seed: 1, ...control };
       const [guarded, unguarded] = await Promise.all([runDifferential(run), runDifferential({ ...run, without })]);
       assertSame(guarded);
       assert.notDeepEqual(unguarded.differences, []);
     });
+}
+
+describe('random commands that are replayed late give the same contents', { concurrency: true }, () => {
+  for (const program of new Set([REDIS_SERVER, 'redis-server-8.8', 'valkey-server-9.1']))
+    test(`on ${program}`, { skip: missing(program) }, (context) => compareOn(program, context));
 });

@@ -1,17 +1,29 @@
 /**
  * A stream's consumer that gets nothing, and a repeated delivery, leave no effects. So they are guessed from the requests, and the
  * leader replicates what it really has of them. A wrong guess, such as a value that resembles a request, changes no contents.
+ * What scripts and inline requests do cannot be guessed, and is heard from the server: see command-monitor.ts.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 
-const REQUEST = /\*(\d{1,3})\r\n\$\d\d?\r\n(xreadgroup|xautoclaim|xclaim|select)\r\n/gi;
+/** The commands that can make a consumer. */
+export const CONSUMING = ['xreadgroup', 'xautoclaim', 'xclaim'];
+/** One of these names anywhere, as in a script or among its arguments. */
+export const MENTION = new RegExp(String.raw`\b(?:${CONSUMING.join('|')})\b`, 'i');
+/** The start of a request, or else a mention. */
+const REQUEST = new RegExp(
+  String.raw`\*(\d{1,3})\r\n\$\d\d?\r\n(${CONSUMING.join('|')}|select|function)(?:\r\n|\r?$)|${MENTION.source}`,
+  'gi',
+);
+/** The code in such a request is compressed, so it may mention anything. A payload of 10 bytes has no library. */
+const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
 /** A request may begin in one chunk and end in the next. So much of a chunk is kept, unless it is short and ends with a line. */
 const OVERLAP = 1024;
 /** The server may not have executed a request yet, so it is asked in so many rounds. */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
 const NO_CONNECTION = -1;
+const MONITORED = -2;
 /** Entries that the consumer may have claimed since a delivery, and that then come before the delivered ones. */
 const CLAIMED_MEANWHILE = 32;
 
@@ -74,25 +86,44 @@ export class ConsumerWatch {
     return [...this.#open.values()].map(({ guess: [, key] }) => key);
   }
 
-  /** Returns a function that must see all requests of one connection. */
-  watch(): (requests: Buffer) => void {
+  /**
+   * Returns a function that must see all requests of one connection. That returns true if they may lead to consumers that
+   * cannot be guessed, now or later.
+   */
+  watch(): (requests: Buffer) => boolean {
     const connection = this.#connections++;
     let rest = '';
     let database = '0';
+    /** Returns false if a part of the request is still to come. */
+    const guess = (name: string, words: readonly string[] | null): boolean => {
+      if (words === null) return false;
+      if (name === 'select') database = words[0] ?? database;
+      else if (name !== 'function') for (const one of guessesIn(database, name, words)) this.#add(connection, one);
+      return true;
+    };
     return (requests) => {
-      const text = rest + requests.toString('latin1');
+      const [text, seen] = [rest + requests.toString('latin1'), rest.length];
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
       // Only values that pose as requests can declare more words. Each would have the same words read again.
       let wordsLeft = OVERLAP + text.length / 4;
+      let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
-        if (Number(match[1]) > wordsLeft) continue;
-        wordsLeft -= Number(match[1]);
-        const words = wordsAt(text, REQUEST.lastIndex, Number(match[1]) - 1);
-        if (words === null) rest = text.slice(-OVERLAP);
-        else if (match[2]?.toLowerCase() === 'select') database = words[0] ?? database;
-        else for (const guess of guessesIn(database, match[2] as string, words)) this.#add(connection, guess);
+        const [count, name, end] = [Number(match[1]), match[2]?.toLowerCase(), REQUEST.lastIndex];
+        isHidden ||= hides(name, text, end, seen);
+        if (name === undefined || count > wordsLeft) continue;
+        wordsLeft -= count;
+        if (!guess(name, wordsAt(text, end, count - 1))) rest = text.slice(-OVERLAP);
       }
+      return isHidden;
     };
+  }
+
+  /** The server has executed this command, so one look at its consumer is enough. */
+  executed(database: string, name: string, words: readonly string[]): void {
+    for (const guess of guessesIn(database, name, words)) {
+      const id = JSON.stringify([MONITORED, guess]);
+      if (!this.#settled.has(id)) this.#open.set(id, { guess: JSON.parse(id)[1], tries: 1 });
+    }
   }
 
   see(effect: Effect): void {
@@ -146,6 +177,13 @@ export class ConsumerWatch {
     if (!this.#settled.has(id) && this.#open.size < MAX_GUESSES && id.length < 4 * OVERLAP)
       this.#open.set(id, { guess: JSON.parse(id)[1], tries: TRIES });
   }
+}
+
+/** Whether a match of REQUEST that ends at `end` may hide a command. The first `seen` characters were judged with the last chunk. */
+function hides(name: string | undefined, text: string, end: number, seen: number): boolean {
+  if (name === undefined) return end > seen;
+  RESTORES_LIBRARY.lastIndex = end;
+  return name === 'function' && RESTORES_LIBRARY.test(text);
 }
 
 /** Null if there are not so many words. */

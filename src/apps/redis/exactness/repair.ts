@@ -1,10 +1,15 @@
 /** Has the leader's server replicate what its effects leave out, before the replies that show it are released. */
+import { command } from '../../resp/encode.ts';
 import { Control, Refusal } from '../process/control.ts';
 import type { Login } from '../process/login.ts';
-import { ConsumerWatch } from './consumer-watch.ts';
+import { CommandMonitor } from './command-monitor.ts';
+import { CONSUMING, ConsumerWatch, MENTION } from './consumer-watch.ts';
 import { EffectScan, joined } from './effect-scan.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 import type { Guard } from './table.ts';
+
+const unlessRefused = (error: unknown): Promise<never> | null =>
+  error instanceof Refusal ? null : Promise.reject(error);
 
 export class Repair {
   /** Its scripts write, so they wait while writes are paused. The command that ends the pause must not be queued behind them. */
@@ -12,6 +17,10 @@ export class Repair {
   readonly #keys: SuspectKeys;
   readonly #consumers: ConsumerWatch | null;
   readonly #scan: EffectScan;
+  /** Runs from the first mention of a consuming command in a script to the end of the term. */
+  #monitor: CommandMonitor | null = null;
+  #isMonitoring = false;
+  #isClosed = false;
 
   constructor(login: Login, guards: ReadonlySet<Guard>) {
     this.#control = new Control(login);
@@ -23,18 +32,53 @@ export class Repair {
     );
   }
 
-  /** Opens the connection, and keeps it open: a server that is full of clients would give it no new one. */
+  /** Must have resolved before the first request. Scripts and functions from before were not seen in any. */
+  async start(): Promise<void> {
+    // A configuration may have taken these commands away.
+    const ask = (...words: readonly string[]): Promise<unknown> =>
+      this.#control.retry(command(...words)).catch(unlessRefused);
+    const [, libraries] = await Promise.all([ask('SCRIPT', 'FLUSH'), ask('FUNCTION', 'LIST', 'WITHCODE')]);
+    if (MENTION.test(String(libraries))) await this.#startMonitor();
+  }
+
+  /** Keeps the connection open: a server that is full of clients would give it no new one. */
   keepAlive(): void {
     this.#control.call('PING').catch(() => {}); // a failure that lasts shows in `run`
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#control.close();
+    this.#monitor?.close();
   }
 
-  /** Returns a function that must see all requests of one connection. */
-  watch(): (requests: Buffer) => void {
-    return this.#consumers?.watch() ?? (() => {});
+  /**
+   * Returns a function that must see all requests of one connection before the server does. If that returns a promise, they must
+   * wait for it, and must not be executed if it rejects.
+   */
+  watch(): (requests: Buffer) => Promise<void> | null {
+    const hides = this.#consumers?.watch();
+    return (requests) => (hides?.(requests) === true && !this.#isMonitoring ? this.#startMonitor() : null);
+  }
+
+  async #startMonitor(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#monitor ??= new CommandMonitor(this.#control.login, CONSUMING, (...heard) =>
+      this.#consumers?.executed(...heard),
+    );
+    try {
+      await this.#monitor.started;
+      this.#isMonitoring = true;
+    } catch (error) {
+      this.#monitor = null;
+      throw error;
+    }
+  }
+
+  /** Must be awaited before `see`; null if there is nothing to wait for. Rejects if the server's state can no longer be made exact. */
+  catchUp(): Promise<void> | null {
+    if (!this.#isMonitoring) return null;
+    return this.#monitor!.catchUp().catch((error: unknown) => (this.#isClosed ? undefined : Promise.reject(error)));
   }
 
   /** Must get all effects in order, each time up to the end of a command. */
@@ -61,8 +105,7 @@ export class Repair {
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
     // Any client can cause a guess, so a server that refuses to look must not be given up for it.
-    const ask = (bytes: Buffer): Promise<unknown> =>
-      call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
+    const ask = (bytes: Buffer): Promise<unknown> => call(bytes).catch(unlessRefused);
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);
   }
 }

@@ -32,7 +32,7 @@ const ALL: Since = { redis: '7.0', valkey: '7.2' };
 export const EXACT: readonly Row[] = [
   {
     since: ALL,
-    commands: `append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby del expire
+    commands: `append bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby del expire
       expireat flushall flushdb function|delete function|flush function|load function|restore geoadd georadius georadiusbymember
       geosearchstore getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr incrby incrbyfloat linsert lmove lmpop
       lpop lpush lpushx lrem lset ltrim migrate move mset msetnx persist pexpire pexpireat pfadd pfdebug pfmerge psetex rename
@@ -92,6 +92,11 @@ export const GUARDED: readonly GuardedRow[] = [
 ];
 
 export const REFUSED: readonly RefusedRow[] = [
+  {
+    since: ALL,
+    commands: 'bitfield',
+    reason: 'with OVERFLOW FAIL, the growth of a string is not replicated if all writes fail',
+  },
   { since: { redis: '8.0' }, commands: 'vadd', reason: 'a change to an element that exists is not replicated' },
   {
     since: { redis: '8.2' },

@@ -10,8 +10,6 @@ export const SHORT_MILLIS = 400;
 const TRIM = 'MAXLEN~$n|MAXLEN~$about~$n|MINID~$id|MINID~$about~$id|MINID~$about~$id~LIMIT~$n';
 const REFERENCES = 'KEEPREF|DELREF|ACKED';
 const EXPIRY = 'PX~$ttl|PXAT~$at|EX~9000';
-/** The string is first made long enough: its growth by a command in which all writes fail is not promised. */
-const FAIL = 'WRAP~INCRBY~u4~8~0~OVERFLOW~FAIL';
 const FIELDS = 'FIELDS 1~$m|2~$m~$m|3~$m~$m~$m';
 
 export const TEMPLATES = `
@@ -20,7 +18,7 @@ GETSET|APPEND $string $v; GETDEL|INCR|DECR|GET $string; GETEX $string PERSIST|${
 INCRBYFLOAT $string $float; SETRANGE $string $n $v; MSET|MSETNX $string $v $string $v; DELIFEQ $string $v
 MSETEX 2 $string $v $string $v _|NX|XX KEEPTTL|${EXPIRY}; DELEX $string _|IFEQ~$v|IFNE~$v
 INCREX $string BYINT~$n|BYFLOAT~$float _|UBOUND~9|SATURATE~UBOUND~9 _|PERSIST|PX~$ttl|PX~$ttl~ENX
-SETBIT $string $n 0|1; BITOP AND|OR|XOR $string $string $string; BITFIELD $string OVERFLOW WRAP|SAT|${FAIL} INCRBY|SET u4 $n $n
+SETBIT $string $n 0|1; BITOP AND|OR|XOR $string $string $string; BITFIELD $string OVERFLOW WRAP|SAT|FAIL INCRBY|SET u4 $n|80 $n|99
 PFADD $hll $m $v; PFMERGE|PFCOUNT $hll $hll; PFDEBUG TODENSE $hll
 DEL|UNLINK|PERSIST $any; PEXPIRE $any $ttl _|NX|XX|GT|LT; PEXPIREAT $any $at; EXPIRE $any 9000; EXPIREAT $any 4000000000
 RENAME|RENAMENX $same; COPY $same _|REPLACE|DB~1~REPLACE; MOVE $any 0|1; EVAL $restore 2 $same 0|$ttl
@@ -72,9 +70,12 @@ export class Commands {
   readonly #templates: readonly string[];
   /** For each family, the last id that was given to an entry of its streams. */
   readonly #ids: number[];
+  readonly #scripted: number;
   #family = 0;
 
-  constructor(random: Random, templates: readonly string[], families: number) {
+  /** `scripted`: the part of the commands that a script calls. */
+  constructor(random: Random, templates: readonly string[], families: number, scripted = 0.05) {
+    this.#scripted = scripted;
     this.#random = random;
     this.#templates = templates;
     this.#ids = Array.from({ length: families }, () => 0);
@@ -96,8 +97,7 @@ export class Commands {
       .split(' ')
       .flatMap((choices) => random.pick(choices.split('|')).split('~'))
       .flatMap((word) => (word === '_' ? [] : /^\$\w/.test(word) ? this.#value(word.slice(1)) : word));
-    // What a script does to a consumer that gets nothing is not promised.
-    const isScripted = random.chance(0.05) && !/^(?:EVAL|FCALL|XREADGROUP|XCLAIM|XAUTOCLAIM)$/.test(name);
+    const isScripted = random.chance(this.#scripted) && !/^(?:EVAL|FCALL)$/.test(name);
     if (isScripted) return ['EVAL', SCRIPTS.call as string, '0', name, ...words];
     return [random.chance(0.5) ? name : name.toLowerCase(), ...words];
   }
@@ -115,7 +115,7 @@ export class Commands {
         return [key(type), key(type)];
       }
       case 'm':
-        return random.pick(['a', 'b', 'c', 'd', 'e']);
+        return random.pick(['a', 'b', 'c', 'd', 'e" "\\x41\né']);
       case 'v':
         return random.pick(['1', '7', 'a', '', '*1\r\n$4\r\nsort\r\n', 'long'.repeat(30)]);
       case 'n':

@@ -30,6 +30,8 @@ export interface RunOptions {
   readonly without?: string;
   /** Only the templates that match. */
   readonly only?: RegExp;
+  /** The part of the commands that a script calls. */
+  readonly scripted?: number;
   /** Pause after half of the commands. Producers' ids are remembered for at least a second. */
   readonly pauseMillis?: number;
 }
@@ -139,7 +141,7 @@ export async function runDifferential(options: RunOptions): Promise<Outcome> {
     const history: string[] = [];
     const templates = TEMPLATES.filter((template) => options.only?.test(template) ?? true);
     const families = Math.ceil(options.count / (2 * templates.length));
-    const commands = new Commands(new Random(options.seed), templates, families);
+    const commands = new Commands(new Random(options.seed), templates, families, options.scripted);
     await client.call('FUNCTION', 'LOAD', LIBRARY);
     await send(client, commands, options.count / 2, history);
     const [dump, copiedEntries] = await primary.dump(() => log.length);
