@@ -14,6 +14,7 @@ import { LOG_READER } from '../links/permission.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import type { Access } from '../security.ts';
+import type { ScribeStatus } from '../status/status.ts';
 import { Peers, type StatusWatch } from './peers.ts';
 
 const PAUSE_MILLIS = 20;
@@ -117,6 +118,8 @@ export async function* readClusterLog(
   }
 }
 
+const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Math.min(commitIndex, durableIndex);
+
 class ClusterReader {
   readonly #access: Reading;
   readonly #peers: Peers;
@@ -161,11 +164,15 @@ class ClusterReader {
     }
   }
 
-  /** The scribes that have the next entry and know it to be committed, as far as they have told. */
+  /**
+   * The scribes that have the next entry and know it to be committed, as far as they have told. One with a slow disk comes
+   * last: it hears of commits as early as the others, but has less of them on its disk.
+   */
   #holders(): string[] {
     const { index } = this.#prev;
     return this.#scribes.answers
       .filter(({ status }) => status.logStart.index <= index && index < status.commitIndex)
+      .sort((one, other) => storedThrough(other.status) - storedThrough(one.status))
       .map(({ address }) => address);
   }
 

@@ -170,7 +170,15 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
     if (idOf(descriptor) !== id) throw new ScriptoriumError('CORRUPT', 'it describes another object');
     return descriptor;
   });
-  await askQuorum(holders, 1, async (holder) => await holder.locate?.()); // or the first blocks would come from afar
+  // Without the zones, the first blocks would come from afar.
+  await askQuorum(
+    holders.flatMap((holder) => {
+      const located = holder.locate?.();
+      return located ? { address: holder.address, located } : [];
+    }),
+    1,
+    ({ located }) => located,
+  );
   return descriptor;
 }
 

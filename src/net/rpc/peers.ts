@@ -31,6 +31,8 @@ const TIMEOUT_MILLIS = 60_000;
 const SILENCE_MILLIS = 5000;
 /** How long the other scribes are waited for once enough have answered. A healthy one then need not catch up later. */
 const GRACE_MILLIS = 200;
+/** The same for a scribe that has missed that time within the last `forMillis`, and has not answered since. */
+const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
 /** A scribe is asked for its zone again after this time: it may have been away, or another may have its address. */
 const ZONE_MILLIS = 30_000;
 /** A poll opens new links this long apart, so that writes never wait for several handshakes in a row. */
@@ -46,8 +48,8 @@ export interface Callee<Call = ClientCall> {
   call(call: Call): Promise<ClientAnswer>;
   /** True if it is known to be in the caller's zone. */
   isNear?(): boolean;
-  /** Resolves when it has told its zone, or cannot. */
-  locate?(): Promise<void>;
+  /** Resolves when it has told its zone, or cannot. Null if the caller has no zone. */
+  locate?(): Promise<void> | null;
 }
 
 /** One link to a server. It is opened when it is needed, and again if it was lost. */
@@ -60,7 +62,7 @@ export class Peer implements Callee {
   #opened: Connection | null = null;
   #isNear = false;
   #askZoneAt = 0;
-  #located = Promise.resolve();
+  #located: Promise<void> | null = null;
 
   constructor(access: Access, address: string, silenceMillis = SILENCE_MILLIS) {
     this.#access = access;
@@ -102,7 +104,7 @@ export class Peer implements Callee {
     return this.#isNear;
   }
 
-  locate(): Promise<void> {
+  locate(): Promise<void> | null {
     const { zone } = this.#access;
     if (zone === undefined || systemClock.now() < this.#askZoneAt) return this.#located;
     this.#askZoneAt = systemClock.now() + ZONE_MILLIS;
@@ -398,6 +400,12 @@ export interface Gathered<T> {
   readonly failed: readonly Failed[];
 }
 
+/**
+ * Until when each scribe counts as a straggler, by address. A snapshot asks a quorum about ten times in a row, over new links,
+ * and the log grows while it waits.
+ */
+const stragglers = new Map<string, number>();
+
 /** Does `act` for each scribe at once. Resolves when all have ended, or shortly after `enough` of them have succeeded. */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
@@ -407,22 +415,41 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
   return new Promise((resolve) => {
     const answers: T[] = [];
     const failed: Failed[] = [];
-    let cancel: (() => void) | null = null;
-    const end = (): void => resolve({ answers: [...answers], failed: [...failed] });
-    const check = (): void => {
-      if (answers.length + failed.length === scribes.length) {
-        cancel?.();
-        end();
-      } else if (answers.length >= enough || scribes.length - failed.length < enough)
-        cancel ??= setStallAwareTimeout(systemClock, GRACE_MILLIS, end);
+    const awaited = new Set(scribes);
+    let cancelGrace: (() => void) | null = null;
+    let cancelShortGrace: (() => void) | null = null;
+    const end = (): void => {
+      cancelGrace?.();
+      cancelShortGrace?.();
+      awaited.clear();
+      resolve({ answers: [...answers], failed: [...failed] });
     };
+    const missed = (): void => {
+      for (const { address } of awaited) stragglers.set(address, systemClock.now() + STRAGGLER.forMillis);
+      end();
+    };
+    const check = (): void => {
+      if (awaited.size === 0) end();
+      else if (answers.length >= enough || scribes.length - failed.length < enough) {
+        cancelGrace ??= setStallAwareTimeout(systemClock, GRACE_MILLIS, missed);
+        if ([...awaited].every(({ address }) => stragglers.has(address)))
+          cancelShortGrace ??= setStallAwareTimeout(systemClock, STRAGGLER.graceMillis, end);
+      }
+    };
+    for (const [address, until] of stragglers) if (until <= systemClock.now()) stragglers.delete(address);
     for (const scribe of scribes)
       void act(scribe)
         .then(
-          (answer) => answers.push(answer),
+          (answer) => {
+            answers.push(answer);
+            stragglers.delete(scribe.address);
+          },
           (error: unknown) => failed.push({ address: scribe.address, error }),
         )
-        .then(check);
+        .then(() => {
+          awaited.delete(scribe);
+          check();
+        });
     check();
   });
 }

@@ -102,6 +102,20 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
+    name: 'the log for a snapshot is read from a scribe with a slow disk',
+    scenario: 'straggler',
+    caughtBy: 'log-unbounded',
+    seed: 1,
+    patches: [{ file: 'net/rpc/log-reader.js', find: 'Math.min(commitIndex, durableIndex)', replace: 'commitIndex' }],
+  },
+  {
+    name: 'each step of a snapshot waits anew for a silent scribe',
+    scenario: 'straggler',
+    caughtBy: 'log-unbounded',
+    seed: 1,
+    patches: [{ file: 'net/rpc/peers.js', find: 'stragglers.has(address)', replace: 'false' }],
+  },
+  {
     name: 'an upload waits for every scribe',
     scenario: 'sick',
     caughtBy: 'log-unbounded',

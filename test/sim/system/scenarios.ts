@@ -4,6 +4,7 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
@@ -17,6 +18,7 @@ import {
   dropLog,
   exportSnapshot,
   FLAWS,
+  logOn,
   objectsOn,
   PROGRESS,
   ROUND,
@@ -368,6 +370,28 @@ async function sick(world: World): Promise<void> {
   await witness.judge();
 }
 
+/**
+ * The log grows by its bound in less than a second, so each moment that a snapshot waits for a slow or silent scribe shows in
+ * the logs of the others. Under this load, those of a healthy cluster reach a little more than three times the bound.
+ */
+async function straggler(world: World): Promise<void> {
+  const { cluster, witness, random } = await begin(world, { ballastBytes: 600_000 }, 2);
+  const [scribe, ...healthy] = cluster.scribes;
+  witness.commandBytes = 60 * 1024;
+  const writeBounded = async (): Promise<void> => {
+    for (const end = witness.told.length + 120; witness.told.length < end; ) {
+      await witness.demandWrites(1, 'sick-member-hinders', 3000);
+      const bytes = Math.max(...healthy.map((one) => logOn(cluster, one).bytes));
+      demand(bytes <= 4.25 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `a healthy scribe has ${bytes} bytes of log`);
+    }
+  };
+  cluster.diskOf(scribe!).delayMillis = random.integer(300, 900); // too little to be taken for stalled
+  await writeBounded();
+  scribe!.process?.pause();
+  await writeBounded();
+  await witness.judge();
+}
+
 /** The disks are too small for the log that is allowed. They must keep room for the snapshots that free them. */
 async function smallDisks(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 1_200_000 }); // more than is left when no segment fits
@@ -444,6 +468,7 @@ export const SCENARIOS = {
   lostObjects,
   feed,
   sick,
+  straggler,
   pausedWorker,
   smallDisks,
   restore,

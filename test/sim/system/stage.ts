@@ -113,7 +113,7 @@ export async function replaceScribe(
   cluster.scribes[position] = fresh;
 }
 
-const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_SUBLOG);
+export const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_SUBLOG);
 
 /** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
 export async function dropLog({ world, cluster }: Stage): Promise<void> {
