@@ -35,6 +35,11 @@ export class ConnectionLimiter<T> {
     return this.#unauthenticated.size + this.#known.size;
   }
 
+  /** Number of connections whose peers have identified themselves. */
+  get admitted(): number {
+    return this.#known.size;
+  }
+
   /** Registers a connection. Returns false if too many peers are connected already; the caller must then close it. */
   enter(guest: T): boolean {
     if (this.size >= this.#options.capacity) {
@@ -52,6 +57,11 @@ export class ConnectionLimiter<T> {
   /** Marks a connection as identified, so that it is not closed to make room for others. */
   admit(guest: T): void {
     if (this.#forget(guest)) this.#known.add(guest);
+  }
+
+  /** Undoes `admit`. */
+  dismiss(guest: T): void {
+    if (this.#known.delete(guest)) this.enter(guest);
   }
 
   leave(guest: T): void {

@@ -32,7 +32,10 @@ export interface PortOptions {
    * @defaultValue false
    */
   readonly admitsScribes?: boolean;
-  /** Maximum number of connections. Those that are not known yet make room for new ones. */
+  /**
+   * Maximum number of connections. Those that are not known yet make room for new ones. With TLS there are four more places,
+   * which only the certificate of an admin can keep.
+   */
   readonly capacity: number;
   /** Whether to close connections that are still not known after 5 to 10 seconds. */
   readonly hasLoginTimeout: boolean;
@@ -73,10 +76,16 @@ export interface Port {
   readonly port: number;
   /** Marks a connection as known. It then keeps its place. */
   admit(socket: Socket): void;
+  /**
+   * Undoes `admit`.
+   * @internal
+   */
+  dismiss(socket: Socket): void;
   /** Stops listening, and closes what is not known. Resolves when all connections have ended. */
   close(): Promise<void>;
 }
 
+const ADMIN_CONNECTIONS = 4;
 const HANDSHAKE_MILLIS = 5000;
 /**
  * Maximum number of TLS handshakes at a time. Each takes processor time and memory, also when it fails, and this thread
@@ -98,8 +107,13 @@ const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
  */
 export async function openPort(options: PortOptions): Promise<Port> {
   const { host, capacity, hasLoginTimeout, security } = options;
-  const limiter = socketLimiter({ capacity, hasLoginTimeout });
-  const secure = security.credentials === null ? null : new SecurePort(security.credentials, options);
+  const { credentials } = security;
+  const limiter = socketLimiter({
+    capacity: capacity + (credentials === null ? 0 : ADMIN_CONNECTIONS),
+    hasLoginTimeout,
+  });
+  const secure = credentials === null ? null : new SecurePort(credentials, options, () => limiter.admitted >= capacity);
+  const below = (socket: Socket): Socket => secure?.below(socket) ?? socket;
   const server: Server = createServer({ allowHalfOpen: true }, (socket) => {
     if (enterSocket(limiter, socket)) {
       if (secure === null) options.connected(socket, null);
@@ -115,7 +129,10 @@ export async function openPort(options: PortOptions): Promise<Port> {
   return {
     host,
     port,
-    admit: (socket) => limiter.admit(secure?.below(socket) ?? socket),
+    admit(socket) {
+      if (secure === null || secure.hasPlaceFor(below(socket))) limiter.admit(below(socket));
+    },
+    dismiss: (socket) => limiter.dismiss(below(socket)),
     close: () =>
       new Promise((resolve) => {
         limiter.close();
@@ -134,9 +151,14 @@ class SecurePort {
   readonly #below = new Map<string, Socket>();
   /** Connections without TLS, which are accepted only while certificates are optional. */
   readonly #plain = new Set<Socket>();
+  /** The TCP connections of those who have shown the certificate of an admin. */
+  readonly #admins = new WeakSet<Socket>();
+  /** Whether only the places for admins are left. */
+  readonly #isFull: () => boolean;
   readonly close: () => void;
 
-  constructor(credentials: Credentials, options: PortOptions) {
+  constructor(credentials: Credentials, options: PortOptions, isFull: () => boolean) {
+    this.#isFull = isFull;
     this.#credentials = credentials;
     this.#options = options;
     this.#server = this.#serve();
@@ -148,6 +170,10 @@ class SecurePort {
 
   below(socket: Remote): Socket | undefined {
     return this.#below.get(remoteOf(socket));
+  }
+
+  hasPlaceFor(below: Socket): boolean {
+    return !this.#isFull() || this.#admins.has(below);
   }
 
   accept(socket: Socket): void {
@@ -263,7 +289,9 @@ class SecurePort {
       this.#turnAway(socket, error);
       return;
     }
-    connected(socket, name);
+    if (below !== undefined && name?.role === 'admin') this.#admins.add(below);
+    if (below === undefined || this.hasPlaceFor(below)) connected(socket, name);
+    else socket.destroy();
   }
 
   #turnAway(socket: Duplex & Remote, error: ScriptoriumError): void {

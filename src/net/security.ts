@@ -11,6 +11,11 @@ export interface Security {
   readonly insecure: boolean;
   /** True in a scribe or a worker. The connections that it opens do not count as those of clients. */
   readonly isServer?: boolean;
+  /**
+   * True for what an application keeps open: a client or a change feed. It leaves the operators' places on a port alone.
+   * @internal
+   */
+  readonly isApplication?: boolean;
 }
 
 export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };

@@ -396,7 +396,7 @@ export class Links {
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
     const tooOld = isReader || other.role === 'client' ? null : this.#whyTooOld(protocol);
     if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
-    if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.size);
+    if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.admitted + 1);
     if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
     const handlers = this.#options.handlers.client(link, other, protocol);
     if (handlers === undefined) {

@@ -160,7 +160,8 @@ export class Client implements LogService {
   static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
   static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
     checkOptions(options);
-    const { security, release } = await openSecurity(options.tls);
+    const { security: opened, release } = await openSecurity(options.tls);
+    const security = { isApplication: true, ...opened };
     try {
       const { clusterId } = options;
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);

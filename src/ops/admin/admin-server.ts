@@ -6,7 +6,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { addressOf, isLoopback } from '../../net/address.ts';
+import { addressOf, isLoopback, splitAddress } from '../../net/address.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
 import { checkHost } from '../../net/listen.ts';
 import { openPort } from '../../net/port.ts';
@@ -20,6 +20,8 @@ export interface AdminOptions {
   readonly port: number;
   /** Default: only this machine may connect. */
   readonly security?: Security;
+  /** `host:port` at which others reach the node. Without TLS, requests may use this host name too. */
+  readonly advertised?: string;
   /** Returns the reason why the node cannot do its work, as text; null if it can. */
   whyNotReady(): string | null;
   status(): object;
@@ -72,7 +74,8 @@ async function answer(request: IncomingMessage, options: AdminOptions, isUnauthe
   if (path === '/livez') return plain(200, 'ok');
   if (path === '/readyz') return readiness(options.whyNotReady());
   if (isUnauthenticated) return plain(403, 'this needs a certificate of the cluster');
-  if (!isOwnName(request)) return plain(421, 'use `localhost` or an IP address');
+  if (!isOwnName(request, options))
+    return plain(421, 'use `localhost`, an IP address, or the name that this server advertises');
   switch (path) {
     case '/status':
       return json(options.status());
@@ -89,13 +92,21 @@ async function answer(request: IncomingMessage, options: AdminOptions, isUnauthe
 }
 
 /**
- * Whether a plain request names this server by address. A web page could otherwise read the answers, by a name of its own that
- * leads to this machine.
+ * Whether a plain request names this server by address, or by a name that it was given. A web page could otherwise read the
+ * answers, by a name of its own that leads to this machine.
  */
-function isOwnName({ socket, headers: { host = '' } }: IncomingMessage): boolean {
+function isOwnName({ socket, headers: { host = '' } }: IncomingMessage, options: AdminOptions): boolean {
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-  return socket instanceof TLSSocket || name === '' || name === 'localhost' || isIP(name) !== 0;
+  const own = [
+    '',
+    'localhost',
+    options.host,
+    options.advertised === undefined ? '' : splitAddress(options.advertised).host,
+  ];
+  return socket instanceof TLSSocket || isIP(name) !== 0 || own.map(normalName).includes(normalName(name));
 }
+
+const normalName = (name: string): string => name.toLowerCase().replace(/\.$/, '');
 
 function reply(response: ServerResponse, { code, body, type, headers }: Answer, withBody: boolean): void {
   response.writeHead(code, {
@@ -120,7 +131,10 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     request.resume();
     void answer(request, options, unauthenticated.has(request.socket))
       .catch((error: unknown) => plain(500, `${error}`))
-      .then((found) => reply(response, found, request.method !== 'HEAD'));
+      .then((found) => {
+        reply(response, found, request.method !== 'HEAD');
+        port.dismiss(request.socket); // a caller that never reads its answer would keep its place
+      });
   });
   const port = await openPort({
     host,

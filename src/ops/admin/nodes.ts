@@ -42,6 +42,7 @@ export function adminOfWorker(
     };
   });
   return {
+    advertised: node.address,
     whyNotReady: () => node.whyNotReady(),
     status: () => ({
       ...node.status(),
@@ -58,6 +59,7 @@ export function adminOfWorker(
 }
 
 export const adminOfScribe = (node: ScribeNode, security: Security): Answers => ({
+  advertised: node.status().address,
   whyNotReady: () => node.status().notReady,
   status: () => node.status(),
   metrics: () => scribeMetrics(node.status(), node.metrics, security.credentials),

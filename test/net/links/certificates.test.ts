@@ -354,3 +354,33 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
   await closed(secure(keysIn(await certified(authority, { role: 'worker', id: 'w1' }))));
   assert.deepEqual(guests, ['worker/w1']);
 });
+
+test('N12: a port that is full of idle clients has a place for an admin', async (context) => {
+  const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w' }), silentLogger);
+  const port = await openPort({
+    host: '127.0.0.1',
+    port: 0,
+    security: { credentials, insecure: false },
+    capacity: 2,
+    hasLoginTimeout: true,
+    connected: (socket) => {
+      port.admit(socket);
+      socket
+        .on('end', () => socket.end())
+        .resume()
+        .write('hello');
+    },
+  });
+  const served: boolean[] = [];
+  for (const role of ['client', 'client', 'client', 'admin', 'client'] as const) {
+    const secureContext = keysIn(await certified(authority, { role }));
+    const socket = connectSecurely({ host: port.host, port: port.port, secureContext, rejectUnauthorized: false });
+    context.after(() => socket.destroy());
+    socket.on('error', () => {});
+    served.push(
+      await new Promise((resolve) => socket.on('data', () => resolve(true)).on('close', () => resolve(false))),
+    );
+  }
+  context.after(() => port.close().then(() => credentials.close()));
+  assert.deepEqual(served, [true, true, false, true, false]);
+});

@@ -32,5 +32,17 @@ test('N12: when clients have all their places, servers still call as clients, an
   assert.match(own, /^[\da-f]{32}$/);
   for (const certified of [null, holder('worker'), holder('scribe')]) enter(own, certified);
   assert.throws(() => enter(own, holder('client')), { code: 'OVERLOADED' });
-  assert.throws(() => enter(callerKey(LOOPBACK_ONLY)), { code: 'OVERLOADED' });
+  assert.throws(() => enter(callerKey({ ...LOOPBACK_ONLY, isApplication: true })), { code: 'OVERLOADED' });
+});
+
+test("N12: an operator always finds a place, but not with a client's certificate, and leaves the servers theirs", () => {
+  const limits = new ClientLimits(32);
+  const ended: string[] = [];
+  const enter = (role: CertifiedName['role'], id: string): void => {
+    const link = { certified: { role, id } as CertifiedName, outboxBytes: 0, abort: () => void ended.push(id) };
+    limits.enter(link, callerKey(undefined), 29);
+  };
+  assert.throws(() => enter('client', 'app'), { code: 'OVERLOADED' });
+  for (const id of ['first', 'second', 'third', 'fourth']) enter('admin', id);
+  assert.deepEqual(ended, ['first', 'second']);
 });

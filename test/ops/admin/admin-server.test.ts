@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { get as getSecurely } from 'node:https';
+import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
+import { splitAddress } from '../../../src/net/address.ts';
+import { descriptorLimit, MIN_CONNECTIONS, reserveDescriptors } from '../../../src/net/descriptor-budget.ts';
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { type AdminServer, startAdminServer } from '../../../src/ops/admin/admin-server.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
@@ -15,6 +18,7 @@ describe('the admin server', () => {
   const options = {
     host: '127.0.0.1',
     port: 0,
+    advertised: 'Worker1:7120',
     whyNotReady: () => (ready ? null : 'nobody leads'),
     status: () => ({ term: 3 }),
     metrics: () => 'a 1\n',
@@ -74,7 +78,22 @@ describe('the admin server', () => {
           .end();
       });
     assert.equal(await ask(`evil.example:${port}`), 421);
-    assert.equal(await ask(`localhost:${port}`), 200);
+    assert.equal(await ask(`worker1.evil.example:${port}`), 421);
+    for (const name of ['localhost', 'worker1', 'WORKER1.']) assert.equal(await ask(`${name}:${port}`), 200, name);
+  });
+
+  test('N12: callers that never read their answers keep nobody out', async (context) => {
+    const large = 'x'.repeat(16 * 1024 * 1024);
+    reserveDescriptors(descriptorLimit());
+    const small = await startAdminServer({ ...options, metrics: () => large }).finally(() => reserveDescriptors(null));
+    for (let count = 0; count < MIN_CONNECTIONS; count++) {
+      const idle = connect(splitAddress(small.address)).on('error', () => {});
+      context.after(() => idle.destroy());
+      idle.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n');
+      await once(idle, 'readable');
+    }
+    context.after(() => small.close());
+    assert.equal((await fetch(`http://${small.address}/livez`)).status, 200);
   });
 
   test('refuses a port that is taken', async () => {

@@ -115,7 +115,7 @@ const ATTEMPTS = 3;
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);
-  const feed = new Feed({ clusterId: options.clusterId, security }, options);
+  const feed = new Feed({ clusterId: options.clusterId, security: { ...security, isApplication: true } }, options);
   const close = (): void => feed.close();
   options.signal?.addEventListener('abort', close);
   try {

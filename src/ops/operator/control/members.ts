@@ -18,6 +18,7 @@ import {
   workerIn,
 } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
+import { LOOPBACK_ONLY } from '../../../net/security.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { Client } from '../../../node/client/client.ts';
 
@@ -204,7 +205,7 @@ export async function seeThrough(
     await using client = await Client.connect({
       workers: [asked.address],
       clusterId: contacts.clusterId,
-      tls: contacts.security,
+      tls: { ...(contacts.security ?? LOOPBACK_ONLY), isApplication: false },
     });
     try {
       await client.changeMembers(change, { deadlineMillis: Math.max(1, end - systemClock.now()) });
