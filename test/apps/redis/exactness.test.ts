@@ -86,7 +86,7 @@ test('values that pose as requests cause fewer guesses than they have bytes', (c
 });
 
 test('only requests that may hide a consumer need the monitor, wherever they are cut', () => {
-  const filler = command('SET', 'exclaim', 'x'.repeat(1100));
+  const other = command('SET', 'exclaim', 'x'.repeat(1100));
   for (const [request, hides] of [
     [command('XCLAIM', 'jobs', 'all', 'ann', '0', '1-1'), false],
     [command('FUNCTION', 'RESTORE', Buffer.alloc(10)), false],
@@ -94,8 +94,8 @@ test('only requests that may hide a consumer need the monitor, wherever they are
     [command('SCRIPT', 'LOAD', "return redis.call('xAutoClaim', unpack(ARGV))"), true],
     [Buffer.from('XCLAIM jobs all ann 0 1-1\r\n'), true],
   ] as const) {
-    const all = Buffer.concat([filler, request, filler]);
-    for (let cut = filler.length; cut < all.length; cut++) {
+    const all = Buffer.concat([other, request, other]);
+    for (let cut = other.length; cut < all.length; cut++) {
       const verdicts = [all.subarray(0, cut), all.subarray(cut)].map(new ConsumerWatch().watch());
       assert.equal(verdicts.includes(true), hides, `${request} at ${cut}`);
     }

@@ -26,7 +26,7 @@ import {
 
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 const POLLING_LIBRARY = `#!lua name=polling
-redis.register_function('poll', function(keys) redis.call('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', keys[1], '>') end)`;
+redis.register_function('poll', function(keys) redis.call('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', keys[1], '0') end)`;
 const LARGE = 'x'.repeat(5 * 1024 * 1024);
 
 /** Commands whose effects depend on chance, on the time and on scripts, and a value that is larger than a log entry. */

@@ -10,7 +10,7 @@ import { startRig } from '../../harness/cluster.ts';
 const machine = { module: new URL('../../node/machine/machines/recorder.js', import.meta.url), options: '#' };
 
 test('N12: members can be changed while idle clients fill the port of the leader', async (context) => {
-  const rig = await startRig(context);
+  const rig = await startRig(context, { scribes: 3 });
   reserveDescriptors(descriptorLimit() - 72); // 32 links, of which 28 are for clients
   context.after(() => reserveDescriptors(null));
   const worker = await rig.startWorker('w', { machine });

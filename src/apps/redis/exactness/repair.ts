@@ -8,9 +8,6 @@ import { EffectScan, joined } from './effect-scan.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 import type { Guard } from './table.ts';
 
-const unlessRefused = (error: unknown): Promise<never> | null =>
-  error instanceof Refusal ? null : Promise.reject(error);
-
 export class Repair {
   /** Its scripts write, so they wait while writes are paused. The command that ends the pause must not be queued behind them. */
   readonly #control: Control;
@@ -36,7 +33,9 @@ export class Repair {
   async start(): Promise<void> {
     // A configuration may have taken these commands away.
     const ask = (...words: readonly string[]): Promise<unknown> =>
-      this.#control.retry(command(...words)).catch(unlessRefused);
+      this.#control
+        .retry(command(...words))
+        .catch((error: Error) => (/^ERR unknown/.test(error.message) ? null : Promise.reject(error)));
     const [, libraries] = await Promise.all([ask('SCRIPT', 'FLUSH'), ask('FUNCTION', 'LIST', 'WITHCODE')]);
     if (MENTION.test(String(libraries))) await this.#startMonitor();
   }
@@ -105,7 +104,8 @@ export class Repair {
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
     // Any client can cause a guess, so a server that refuses to look must not be given up for it.
-    const ask = (bytes: Buffer): Promise<unknown> => call(bytes).catch(unlessRefused);
+    const ask = (bytes: Buffer): Promise<unknown> =>
+      call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);
   }
 }
