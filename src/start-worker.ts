@@ -31,6 +31,7 @@ const checkArchive = optionsCheck<ArchiveOptions>({
   keyFile: TEXT,
   retentionDays: integer(1, MAX_RETENTION_DAYS),
   tiering: BOOLEAN,
+  readOnly: BOOLEAN,
 });
 const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: nested(checkArchive) });
 

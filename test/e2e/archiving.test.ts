@@ -45,6 +45,11 @@ test('the log decides where the archive is, and nothing is uploaded without its 
     await succeed('snapshot', 'take', '--compact', ...where);
     assert.match(await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where), /encrypted; keeps 7/);
     assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
+    assert.match(
+      await succeed('archive', 'set', '--archive-tiering', 'on', ...where),
+      /second; encrypted; keeps 7 days; tiering/,
+    );
+    assert.match(await succeed('archive', 'set', '--archive-days', '0', ...where), /second; encrypted; tiering/);
 
     // A planned stop leaves nothing behind, although no other leader follows.
     await using client = await Client.connect({ workers: [cluster.workers[0]!.address] });

@@ -120,6 +120,50 @@ export async function* readClusterLog(
 
 const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Math.min(commitIndex, durableIndex);
 
+/**
+ * The committed batch with the entry `index`, for a caller that knows no term. Null if the scribes that have committed it have
+ * dropped it or cannot read it. Rejects with UNREACHABLE, and with the reason of `signal`.
+ */
+export async function readBatchAt(
+  access: Access,
+  addresses: readonly string[],
+  index: Index,
+  signal: AbortSignal,
+): Promise<Batch | null> {
+  const peers = new Peers(access);
+  const scribes = peers.watchStatus(addresses);
+  try {
+    for (const end = systemClock.now() + GIVE_UP_MILLIS; systemClock.now() < end; await pause(RETRY_MILLIS)) {
+      signal.throwIfAborted();
+      await scribes.poll();
+      const holders = scribes.answers.filter(({ status }) => storedThrough(status) >= index);
+      let lacking = 0;
+      for (const { address, status } of holders) {
+        const reply = await readAfter({ ...access, address }, { index: index - 1, term: status.term }).catch(
+          () => null,
+        );
+        if (reply?.batches[0] !== undefined) return reply.batches[0];
+        if (status.logStart.index >= index || reply?.outcome === 'unknown') lacking++;
+      }
+      if (lacking > 0 && lacking === holders.length) return null;
+    }
+    throw new ScriptoriumError('UNREACHABLE', `no scribe delivers entry ${index}`);
+  } finally {
+    peers.close();
+  }
+}
+
+/** The term of `guess` may be too high: the scribe's refusal then names the right one. */
+async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
+  const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
+  try {
+    const reply = await link.read(1, guess.index === 0 ? ORIGIN : guess);
+    return reply.outcome !== 'entries' && reply.hint.index === guess.index ? await link.read(2, reply.hint) : reply;
+  } finally {
+    await link.close();
+  }
+}
+
 class ClusterReader {
   readonly #access: Reading;
   readonly #peers: Peers;

@@ -186,6 +186,10 @@ export interface WorkerContext {
 export interface StoredHistory {
   /** The committed batches after an entry, up to `until` or about `maxBytes`. */
   log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]>;
+  /** The batch with this entry, once that is committed; null if the scribes have dropped it, or none of them can read it. */
+  batchAt(index: Index, signal: AbortSignal): Promise<Batch | null>;
+  /** Has the leader append an entry that no state machine sees, and that no earlier copy of the disks has. Waits for nothing. */
+  extend(): void;
   /** The proven snapshots, oldest first; one for each index. */
   snapshots(): Promise<readonly Snapshot[]>;
   /** The bytes of a snapshot. */

@@ -1,13 +1,15 @@
 /** Reads the log, snapshots, code and packs from the scribes for a service. Links that are used every second stay open. */
 
 import { ScriptoriumError } from '../../base/errors.ts';
+import { randomHex } from '../../base/random.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../core/types.ts';
 import { readBlob } from '../../net/rpc/blobs.ts';
-import { readClusterLog } from '../../net/rpc/log-reader.ts';
+import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
 import { findPacks, keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
+import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
@@ -55,6 +57,23 @@ export class HistoryOnScribes implements StoredHistory {
     }
     signal.throwIfAborted();
     return batches;
+  }
+
+  batchAt(index: Index, signal: AbortSignal): Promise<Batch | null> {
+    return readBatchAt(this.#worker.options.access, this.#worker.members.memberAddresses, index, signal);
+  }
+
+  extend(): void {
+    const entry = Buffer.from(randomHex(8));
+    this.#worker.driver.propose({
+      count: 1,
+      bytes: ENTRY_HEADER_BYTES + entry.length,
+      evenIfFull: true,
+      isSynthetic: true,
+      timeoutMillis: 0,
+      write: (writer) => writer.append(entry),
+      settle() {},
+    });
   }
 
   async snapshots(): Promise<readonly Snapshot[]> {

@@ -30,6 +30,7 @@ import type { ArchiveKey } from './format/key.ts';
 import {
   before,
   bundleKey,
+  CLAIM_KEY,
   FOLDERS,
   markKey,
   packKey,
@@ -55,6 +56,9 @@ const MAX_IDLE_BYTES = 48 * 1024 * 1024;
 
 type Kind = keyof typeof MAX_CONTENT_BYTES;
 
+/** Awaited before each put, with its key, and before each delete. It forbids that by rejecting. */
+export type Guard = (key?: string) => Promise<void>;
+
 export interface ArchivedSnapshot extends SnapshotHead, SnapshotSource {}
 
 /** The ids of the clusters that have an archive in this store. */
@@ -70,8 +74,10 @@ export class Archive {
   readonly #store: Store;
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #key: ArchiveKey | null;
+  readonly #guard: Guard | undefined;
 
-  constructor(store: Store, clusterId: string, key: ArchiveKey | null = null) {
+  constructor(store: Store, clusterId: string, key: ArchiveKey | null = null, guard?: Guard) {
+    this.#guard = guard;
     this.#store = store;
     this.clusterId = clusterId;
     this.#key = key;
@@ -201,14 +207,25 @@ export class Archive {
   }
 
   /** Leaves an object without content, by which other workers can tell that they see the same store. */
-  putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
-    return this.#store.put(this.#path(markKey(incarnation)), [new Uint8Array(0)], signal);
+  async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
+    await this.#guard?.();
+    await this.#store.put(this.#path(markKey(incarnation)), [new Uint8Array(0)], signal);
+  }
+
+  /** Names the incarnation of the worker that writes here; empty if none does. */
+  putClaim(incarnation: string): Promise<void> {
+    return this.#put('claim', CLAIM_KEY, [Buffer.from(incarnation)]);
+  }
+
+  getClaim(): Promise<string> {
+    return this.#get('claim', CLAIM_KEY, undefined, (content) => Buffer.from(content).toString());
   }
 
   /** For `prune`, which knows what may go. */
-  delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+  async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
     const paths = keys.map((key) => this.#path(key));
-    return this.#store.delete(paths, signal);
+    await this.#guard?.();
+    await this.#store.delete(paths, signal);
   }
 
   /** Closes the store. */
@@ -237,7 +254,9 @@ export class Archive {
     if (sizeOf(parts) > MAX_CONTENT_BYTES[kind])
       throw new ScriptoriumError('TOO_LARGE', `a ${kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`);
     const buffer = this.#pool.take(storedSize(sizeOf(parts), this.#key !== null));
-    await this.#store.put(this.#path(key), [this.#envelope(key).wrap(parts, undefined, buffer)], signal);
+    const stored = this.#envelope(key).wrap(parts, undefined, buffer);
+    await this.#guard?.(key);
+    await this.#store.put(this.#path(key), [stored], signal);
     this.#pool.give(buffer); // a put that has failed may still read it
   }
 

@@ -1,10 +1,16 @@
 /** Real S3 servers as stores, and what becomes of a call when the way to them fails. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
 import { S3Proxy } from '../../harness/s3-proxy.ts';
 import { BUCKET, noS3Server, S3_KINDS, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
 import { ALL, checkContract, keysOf } from './store-contract.ts';
 
 for (const kind of S3_KINDS)
@@ -15,6 +21,33 @@ for (const kind of S3_KINDS)
     await context.test('a missing bucket and wrong credentials are not taken for an empty archive', checkRefusals);
     await checkFaults(context, server.endpoint);
   });
+
+test('the endpoint is the one that the tools of AWS take, and the bucket is in the path', async (context) => {
+  const paths: string[] = [];
+  const server = createServer(({ url = '' }, answer) => {
+    paths.push(url.split('?')[0]!);
+    answer.writeHead(200, { etag: '"0"' }).end();
+  }).listen(0, 'localhost');
+  context.after(() => server.close());
+  await once(server, 'listening');
+  const at = `http://localhost:${(server.address() as AddressInfo).port}`;
+  const file = join(temporaryDirectory(), 'config');
+  const profiles = `[default]\nendpoint_url = ${at}/profile\n[profile other]\nservices = own\naws_access_key_id = a\naws_secret_access_key = b\n`;
+  writeFileSync(file, `${profiles}[services own]\ns3 =\n  endpoint_url = ${at}/service\n`);
+  useEndpoint('');
+  const { env } = process;
+  context.after(() => Object.assign(process, { env }));
+  const variable = { AWS_ENDPOINT_URL: `${at}/variable` };
+  for (const more of [{}, { AWS_PROFILE: 'other' }, variable, { ...variable, AWS_ENDPOINT_URL_S3: `${at}/s3` }]) {
+    process.env = { ...env, AWS_CONFIG_FILE: file, ...more };
+    const store = openStore('s3://bucket');
+    await store.put('a', [Buffer.from('b')]).finally(() => store.close());
+  }
+  assert.deepEqual(
+    paths,
+    ['profile', 'service', 'variable', 's3'].map((name) => `/${name}/bucket/a`),
+  );
+});
 
 async function checkRefusals(): Promise<void> {
   const missing = openStore('s3://no-such-bucket');

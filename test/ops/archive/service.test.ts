@@ -38,12 +38,11 @@ test('a segment is due after a while, and keeps its bytes although the batches a
     assert.ok(Buffer.from(bytes).equals(batchAt(firstIndex, 400 * KIBIBYTE).bytes));
 });
 
-test('a full tail forgets, and another history is refused', () => {
+test('a full tail forgets', () => {
   const tail = new Tail({ now: () => 0, setTimer: () => () => {} });
   const batch = batchAt(1, 900 * KIBIBYTE);
   for (let firstIndex = 1; firstIndex <= 100; firstIndex++) tail.add({ ...batch, firstIndex });
   assert.ok(tail.first!.firstIndex > 50);
-  assert.throws(() => tail.skipThrough({ index: 90, term: 3 }), { code: 'CORRUPT' });
   tail.skipThrough({ index: 90, term: 2 });
   assert.equal(tail.first?.firstIndex, 91);
 });

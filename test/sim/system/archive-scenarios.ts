@@ -21,7 +21,8 @@ import type { World } from './world.ts';
 export const ARCHIVE = { url: '/simulated/archive' };
 const LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
 
-const archiveOf = ({ world, cluster }: Scene): Archive => new Archive(world.bucket.direct, cluster.file.clusterId);
+export const archiveOf = ({ world, cluster }: Scene): Archive =>
+  new Archive(world.bucket.direct, cluster.file.clusterId);
 export const leaderOf = ({ workers }: Cluster) =>
   workers.map(({ node }) => node?.status()).find((it) => it?.role === 'leader');
 const endOf = async (scene: Scene): Promise<number> => spansOf(await archiveOf(scene).list()).at(-1)?.last.index ?? 0;
@@ -41,7 +42,7 @@ export async function start(
 }
 
 /** From now on, the site may be lost after any put. */
-function demandNoHoles(scene: Scene): void {
+export function demandNoHoles(scene: Scene): void {
   scene.world.bucket.stored = (key) =>
     scene.world.spawn(async () => {
       const holes = holesOf(await archiveOf(scene).list());
@@ -64,7 +65,7 @@ export async function withSickStore(
   world.note('the store is cured');
 }
 
-async function demandLevel(scene: Scene): Promise<void> {
+export async function demandLevel(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   const isLevel = await world.until(60_000, async () => {
     const { commitIndex } = leaderOf(cluster) ?? {};
@@ -99,7 +100,7 @@ async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[B
 }
 
 /** Every acknowledged command after the entry `index` is there, at its place; and so are snapshots and code. */
-async function demandCommands(scene: Scene, { told, commandBytes }: Witness, index: number): Promise<void> {
+export async function demandCommands(scene: Scene, { told, commandBytes }: Witness, index: number): Promise<void> {
   const archive = archiveOf(scene);
   const batches: Batch[] = [];
   for await (const [batch] of batchesAfter(archive, index)) batches.push(batch);

@@ -44,6 +44,8 @@ const addressOf = ({ port }: Server<unknown>): string => `${HOST}:${port}`;
 
 export class Cluster {
   readonly world: World;
+  /** Begins the names of its processes. Empty, or ends with a slash: see `Network`. */
+  readonly site: string;
   readonly scribes: Scribe[];
   readonly workers: Worker[];
   /** The process from which the scenario acts. */
@@ -54,12 +56,13 @@ export class Cluster {
   workerOptions: Partial<WorkerNodeOptions> = {};
   scribeOptions: Partial<ScribeNodeOptions> = {};
 
-  constructor(world: World, image: Traits, workers: number, scribes = 3) {
+  constructor(world: World, image: Traits, workers: number, scribes = 3, site = '') {
+    this.site = site;
     this.world = world;
     this.image = image;
     this.scribes = servers<ScribeNode>('s', 7101, scribes);
     this.workers = servers<WorkerNode>('w', 7201, workers);
-    this.operator = new Process(world, 'operator');
+    this.operator = new Process(world, `${site}operator`);
     this.file = this.newFile();
   }
 
@@ -77,7 +80,7 @@ export class Cluster {
   }
 
   directoryOf({ name }: Scribe): string {
-    return `/simulated/${this.file.clusterId}/${name}`;
+    return `/simulated/${this.file.clusterId}/${this.site}${name}`;
   }
 
   diskOf(scribe: Scribe): Disk {
@@ -142,7 +145,7 @@ export class Cluster {
 
   /** A client in this process, or in a new one of this name. */
   connect(owner: Process | string): Promise<Client> {
-    const process = typeof owner === 'string' ? new Process(this.world, owner) : owner;
+    const process = typeof owner === 'string' ? new Process(this.world, this.site + owner) : owner;
     return process.load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
   }
 
@@ -163,7 +166,7 @@ export class Cluster {
 
   /** A server that gives up is started again, as a supervisor would do it. */
   #start<Node extends ScribeNode | WorkerNode>(server: Server<Node>, start: (process: Process) => Promise<Node>): void {
-    const process = new Process(this.world, server.name);
+    const process = new Process(this.world, this.site + server.name);
     this.world.note(`${server.name} starts`);
     server.process = process;
     this.world.spawn(async () => {

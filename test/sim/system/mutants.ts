@@ -2,6 +2,7 @@
 
 import type { Patch } from '../mutants/patched-core.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
+import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
@@ -23,6 +24,7 @@ const WRONG_ORIGIN = {
 };
 
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
+  ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
   ...EPOCH_MUTANTS,
   ...RESTART_MUTANTS,

@@ -8,6 +8,7 @@ import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
+import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
@@ -489,6 +490,10 @@ export const SCENARIOS = {
   archive,
   archiveGaps,
   archiveLosses,
+  copiedCluster,
+  rivalWriters,
+  slowLog,
+  oldArchive,
   archiveRetention,
   archivedPacks,
   coldPacks,

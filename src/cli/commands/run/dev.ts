@@ -24,7 +24,7 @@ import { badOption, directoryPath, integer, type Settings } from '../../options/
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
-import { archiveIn, archiveOptions, startEmptyBeside } from '../../services/archive/options.ts';
+import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../services/redis/options.ts';
 import { httpOptions } from '../../services/streams/options.ts';
 
@@ -59,6 +59,7 @@ const options = {
   }),
   ...archiveOptions,
   startEmptyBeside,
+  archiveReadOnly,
   electionTimeoutMillis,
   heartbeatMillis,
   transport,
@@ -192,6 +193,7 @@ export const dev = defineCommand({
         ...flag('--http-tokens', httpTokens),
         ...flag('--archive', wanted?.url),
         ...flag('--archive-key', settings.archiveKey),
+        ...(settings.archiveReadOnly ? ['--archive-read-only'] : []),
         ...flag('--archive-days', settings.archiveDays),
         ...flag('--archive-tiering', settings.archiveTiering),
         ...snapshots,

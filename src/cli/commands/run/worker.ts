@@ -50,7 +50,7 @@ import {
   reservedDescriptors,
   transport,
 } from '../../options/shared.ts';
-import { archiveIn, archiveOptions, startEmptyBeside } from '../../services/archive/options.ts';
+import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
@@ -97,6 +97,7 @@ const options = {
   }),
   ...archiveOptions,
   startEmptyBeside,
+  archiveReadOnly,
   maxBatchBytes: integer({
     description:
       'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
@@ -241,7 +242,7 @@ export const worker = defineCommand({
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
       retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
-      archive: archiveIn(settings),
+      archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
       electionTimeoutMillis: settings.electionTimeoutMillis,

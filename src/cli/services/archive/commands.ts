@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
-import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { archiveFigures, describeArchive } from '../../../ops/archive/service/status.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
@@ -17,8 +17,9 @@ import {
   newestConfiguration,
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
+import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
-import { badOption, filePath, url } from '../../options/options.ts';
+import { badOption, filePath, integer, url } from '../../options/options.ts';
 import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
@@ -36,9 +37,12 @@ const POLL_MILLIS = 100;
 const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | null): Promise<Leader> =>
   seeThrough(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
 
-/** An option that was forgotten must not turn encryption off, and one place must not get objects under two keys. */
-function withKey(wanted: ArchiveSetting, leader: WorkerStatus): ArchiveSetting {
+/** What is not named stays as it is. One place must not get objects under two keys. */
+async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise<ArchiveSetting> {
   const now = leader.configuration.archive;
+  const { url = now?.url, keyFile, retentionDays = now?.retentionDays, tiering = now?.tiering } = named;
+  const wanted = url === undefined ? null : (await readArchiveOptions({ url, keyFile, retentionDays, tiering })).wanted;
+  if (wanted === null) throw badOption('this cluster has no archive, so a URL is needed');
   const keyId = wanted.keyId ?? (now ?? archiveFigures(leader)?.wanted)?.keyId;
   if (now?.url === wanted.url && now.keyId !== keyId)
     throw badOption(`${now.url} is written with ${now.keyId ? 'another key' : 'no key'}; a new key needs a new URL`);
@@ -56,26 +60,33 @@ async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus):
 const set = defineCommand({
   parent: ARCHIVE_PARENT,
   name: 'set',
-  summary: 'archive to this URL from now on, or change its days; exit 5 if the leader cannot write there',
-  examples: ['s3://backups/orders --cluster data/cluster.json --archive-days 30'],
+  summary: 'turn the archive on, or change the settings that are named; exit 5 if the leader cannot write there',
+  examples: [
+    's3://backups/orders --cluster data/cluster.json --archive-days 30',
+    '--cluster data/cluster.json --archive-days 0',
+  ],
   options: {
     ...archiveOptions,
-    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers.' }),
+    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers; without it the place stays.' }),
+    archiveDays: integer({
+      description: 'So far back it must stay restorable, 0 for ever; without it the days stay.',
+      minimum: 0,
+      maximum: MAX_RETENTION_DAYS,
+      unit: 'days',
+    }),
     archiveKey: filePath({ description: 'File with a new key, which all workers need too; without it the key stays.' }),
     cluster,
     workers,
     tls,
     json,
   },
-  operands: ['archive'],
+  optionalOperand: 'archive',
   async run(settings) {
-    const { wanted } = await readArchiveOptions(archiveIn(settings));
-    if (wanted === null) throw badOption('a URL is needed');
     // As a URL it would name a folder.
     if (settings.archive === 'off') throw badOption('`archive off` turns the archive off; write ./off for a folder');
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
-    const changed = await change(contacts, leader, withKey(wanted, leader.status));
+    const changed = await change(contacts, leader, await settingWith(archiveIn(settings), leader.status));
     const archive = archiveFigures(await firstUpload(contacts, changed.status));
     if (settings.json) printJson(archive ?? {});
     else if (archive !== undefined) print(printable(describeArchive(archive)));

@@ -11,6 +11,7 @@ import {
   refuse,
   type Settings,
   text,
+  toggle,
   url,
 } from '../../options/options.ts';
 
@@ -29,6 +30,10 @@ export const archiveOptions = {
     description: 'Let scribes that are short of space leave old records to the archive alone; off at first.',
   }),
 };
+
+export const archiveReadOnly = toggle({
+  description: "Never write to the archive: for a cluster that runs on a copy of another's disks.",
+});
 
 export const archiveIn = ({
   archive,

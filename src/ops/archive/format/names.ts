@@ -49,6 +49,9 @@ export const snapshotKey = (name: SnapshotName): string =>
 export const keyOf = (name: SegmentName | SnapshotName): string =>
   'index' in name ? snapshotKey(name) : segmentKey(name);
 
+/** The last entry that it has, or replaces. */
+export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in name ? name.index : name.lastIndex);
+
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /** A store lists only forwards. Pointers sort newest first, so that one request finds the last snapshot before a moment. */
@@ -67,6 +70,7 @@ export const beforePointersUntil = (
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
+export const CLAIM_KEY = 'workers/claim';
 export const markKey = (incarnation: string): string => `workers/${incarnation}`;
 
 export const packKey = (id: number): string => FOLDERS.packs + digits(id);

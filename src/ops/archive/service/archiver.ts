@@ -17,8 +17,8 @@ import { type ArchiveProgress, archiveMetrics, archiveStatus } from './status.ts
 import { Uploader } from './uploader.ts';
 
 const RETRY_MILLIS = 250;
-/** A planned stop waits so long for the last segment. */
-const FLUSH_MILLIS = 2000;
+/** A planned stop waits so long for the last segment, before which a new leader may have to wait for the claim. */
+const FLUSH_MILLIS = 4000;
 
 /** Reads the key once, for all incarnations of a worker. Rejects with BAD_OPTION. */
 export async function archiverWith(options: ArchiveOptions): Promise<ServiceFactory> {
@@ -51,6 +51,7 @@ class Archiver implements Service {
     return archiveStatus({
       setting: setting ?? null,
       wanted,
+      ...(this.#own.isReadOnly && { isReadOnly: true }),
       key: setting === undefined ? 'none' : keyState(setting, this.#own),
       ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
       ...(progress && { progress }),
@@ -69,7 +70,7 @@ class Archiver implements Service {
       this.#uploader.stop();
       this.#uploader = null;
     }
-    if (!leads) return;
+    if (!leads || this.#own.isReadOnly) return;
     const { archive: setting } = configuration();
     if (setting === undefined) void this.#name();
     else if (this.#uploader === null) this.#uploader = new Uploader(this.#worker, setting, this.#own);

@@ -6,11 +6,13 @@ import type { Logger } from '../../../base/log.ts';
 
 export type Job =
   | 'opening'
+  | 'claim'
   | 'reading the log'
   | 'log'
   | 'packs and code'
   | 'snapshots'
   | 'looking for gaps'
+  | 'looking for other writers'
   | 'looking for losses'
   | 'retention';
 

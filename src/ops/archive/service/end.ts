@@ -3,8 +3,10 @@
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
 import type { Archive } from '../archive.ts';
-import { type SegmentName, type SnapshotName, segmentKey, snapshotKey } from '../format/names.ts';
-import { coverAfter, type Listing, type Restorable, spansOf } from '../plan/spans.ts';
+import type { SnapshotHead } from '../format/contents.ts';
+import { keyOf, type SegmentName, type SnapshotName } from '../format/names.ts';
+import { firstOf } from '../lister.ts';
+import { coverAfter, spansOf } from '../plan/spans.ts';
 
 /** Entries at which no restore can end. `millis` is the time of the snapshot that follows them. */
 export interface Gap {
@@ -16,8 +18,12 @@ export interface Gap {
 export interface End {
   /** The last entry that can be restored. */
   readonly id: EntryId;
-  /** It has all snapshots, bundles and packs, but only the last segments. */
-  readonly listing: Listing;
+  /** The newest that can be used. */
+  readonly snapshot: SnapshotName | null;
+  /** The time of that snapshot, or else of entry 1. */
+  readonly startMillis: number | null;
+  /** Of the packs that this snapshot and later entries may need, those that are listed. */
+  readonly packs: readonly number[];
   /** The keys of the objects that a restore to the end begins and ends with; null if there is nothing to restore. */
   readonly keys: { readonly first: string; readonly last: string } | null;
 }
@@ -27,62 +33,74 @@ export interface End {
  * An object that is damaged is passed over, so that its entries are written again.
  */
 export async function findEnd(archive: Archive, known: Index, signal: AbortSignal): Promise<End> {
-  const listing = await archive.list({ fromIndex: known > 0 ? known : 'newestSnapshot', signal });
-  let { segments, snapshots } = listing;
+  const lister = archive.lister(signal);
+  const base = await newestSnapshot(archive, signal);
+  const first = base?.name ?? (await firstOf(lister.segments()));
+  const baseIndex = base?.name.index ?? 0;
+  // What an earlier leader has found may be gone, or in a folder that only it can see.
+  const mayTrust = known - 1 > baseIndex && first !== undefined && ('index' in first || first.firstIndex === 1);
+  const log =
+    (mayTrust ? await logAfter(archive, known - 1, signal) : null) ?? (await logAfter(archive, baseIndex, signal));
+  const { live = [], through = 0 } = base?.packs ?? {};
+  const packs = [...(await lister.packsAmong(live)).keys()];
+  for await (const { id } of lister.packs(through + 1)) packs.push(id);
+  const last = log?.name ?? base?.name;
+  return {
+    id: log?.id ?? base?.snapshot.id ?? ORIGIN,
+    snapshot: base?.name ?? null,
+    startMillis: first === undefined ? null : 'index' in first ? first.millis : first.firstMillis,
+    packs,
+    keys: last === undefined ? null : { first: keyOf(first ?? last), last: keyOf(last) },
+  };
+}
+
+async function newestSnapshot(
+  archive: Archive,
+  signal: AbortSignal,
+): Promise<(SnapshotHead & { name: SnapshotName }) | null> {
+  const lister = archive.lister(signal);
+  for await (const name of lister.snapshotsUntil()) {
+    const head = (await lister.hasAllParts(name)) ? await archive.getSnapshot(name, signal).catch(nullIfDamaged) : null;
+    if (head !== null) return { ...head, name };
+  }
+  return null;
+}
+
+/** The last segment that follows the entry `index` without a hole, and its last entry. */
+async function logAfter(
+  archive: Archive,
+  index: Index,
+  signal: AbortSignal,
+): Promise<{ name: SegmentName; id: EntryId } | null> {
+  let segments: SegmentName[] = [];
+  for await (const name of archive.lister(signal).segments(index + 1)) segments.push(name);
   for (;;) {
-    const last = lastObject({ segments, snapshots }, known);
-    const first =
-      last && (snapshots.at(-1) ?? (known > 0 ? await openingOf(archive, signal) : segments.find(isOpening)));
-    // What an earlier leader has found may be gone, or in a folder that only it can see.
-    if (last === null || first == null)
-      return known > 0 ? await findEnd(archive, 0, signal) : { id: ORIGIN, listing, keys: null };
-    try {
-      return {
-        id: await lastEntryOf(archive, last, signal),
-        listing,
-        keys: { first: keyOf(first), last: keyOf(last) },
-      };
-    } catch (error) {
-      if (!isScriptoriumError(error) || error.code !== 'CORRUPT') throw error;
-      segments = segments.filter((name) => name !== last);
-      snapshots = snapshots.filter((name) => name !== last);
-    }
+    const name = coverAfter(segments, index).at(-1);
+    if (name === undefined) return null;
+    const last = (await archive.getSegment(name, signal).catch(nullIfDamaged))?.batches.at(-1);
+    if (last !== undefined) return { name, id: { index: lastIndex(last), term: last.term } };
+    segments = segments.filter((other) => other !== name);
   }
 }
 
-const keyOf = (name: SegmentName | SnapshotName): string => ('index' in name ? snapshotKey(name) : segmentKey(name));
-const isOpening = ({ firstIndex }: SegmentName): boolean => firstIndex === 1;
-
-const openingOf = async (archive: Archive, signal: AbortSignal): Promise<SegmentName | undefined> =>
-  (await archive.list({ untilIndex: 0, signal })).segments.find(isOpening);
-
-function lastObject({ segments, snapshots }: Restorable, known: Index): SegmentName | SnapshotName | null {
-  const newest = snapshots.reduce<SnapshotName | null>(
-    (best, one) => (one.index > (best?.index ?? 0) ? one : best),
-    null,
-  );
-  if (newest !== null && newest.index >= known) return coverAfter(segments, newest.index).at(-1) ?? newest;
-  return coverAfter(segments, Math.max(0, known - 1)).at(-1) ?? null;
-}
-
-async function lastEntryOf(archive: Archive, name: SegmentName | SnapshotName, signal: AbortSignal): Promise<EntryId> {
-  if ('index' in name) return (await archive.getSnapshot(name, signal)).snapshot.id;
-  const last = (await archive.getSegment(name, signal)).batches.at(-1)!;
-  return { index: lastIndex(last), term: last.term };
+function nullIfDamaged(error: unknown): null {
+  if (isScriptoriumError(error) && error.code === 'CORRUPT') return null;
+  throw error;
 }
 
 /** The gaps that end after `sinceMillis`, oldest first. Each ends at a snapshot, so older segments need not be listed. */
-export async function findGaps(
-  archive: Archive,
-  snapshots: readonly SnapshotName[],
-  sinceMillis: number,
-  signal: AbortSignal,
-): Promise<Gap[]> {
-  const from = snapshots.findLast(({ millis }) => millis <= sinceMillis)?.index ?? 0;
-  const until = snapshots.at(-1)?.index ?? 0;
+export async function findGaps(archive: Archive, sinceMillis: number, signal: AbortSignal): Promise<Gap[]> {
+  const lister = archive.lister(signal);
+  const from = (await firstOf(lister.snapshotsUntil({ millis: sinceMillis })))?.index ?? 0;
+  const [snapshots, segments] = [[] as SnapshotName[], [] as SegmentName[]];
+  for await (const name of lister.snapshots(from)) snapshots.push(name);
+  const until = snapshots.at(-1)?.index ?? from;
   if (until === from) return [];
-  const { segments } = await archive.list({ fromIndex: from, untilIndex: until, signal });
-  const spans = spansOf({ segments, snapshots: snapshots.filter(({ index }) => index >= from) });
+  for await (const name of lister.segments(from)) {
+    segments.push(name);
+    if (name.lastIndex > until) break;
+  }
+  const spans = spansOf({ segments, snapshots });
   return spans
     .slice(1)
     .map(({ first }, before) => ({ from: spans[before]!.last.index + 1, to: first.index - 1, millis: first.millis }))

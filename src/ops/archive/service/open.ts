@@ -3,7 +3,7 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { MAX_URL_BYTES } from '../../../wire/configuration.ts';
-import { Archive } from '../archive.ts';
+import { Archive, type Guard } from '../archive.ts';
 import type { ArchiveKey } from '../format/key.ts';
 import { readKeyFile } from '../key-file.ts';
 import { checkStoreUrl, openStore } from '../store/open.ts';
@@ -33,12 +33,19 @@ export interface ArchiveOptions {
    * @defaultValue false: the archive is only a backup
    */
   readonly tiering?: boolean | undefined;
+  /**
+   * For the workers of a cluster that is started from a copy of another's disks: this worker reads old records from the archive,
+   * but never writes to it or deletes from it.
+   * @defaultValue false
+   */
+  readonly readOnly?: boolean | undefined;
 }
 
 /** What a worker was started with. */
 export interface OwnArchive {
   readonly wanted: ArchiveSetting | null;
   readonly key: ArchiveKey | null;
+  readonly isReadOnly: boolean;
 }
 
 /** Rejects with BAD_OPTION. */
@@ -47,12 +54,13 @@ export async function readArchiveOptions({
   keyFile,
   retentionDays,
   tiering,
+  readOnly: isReadOnly = false,
 }: ArchiveOptions = {}): Promise<OwnArchive> {
   if (url === undefined && retentionDays !== undefined)
     throw new ScriptoriumError('BAD_OPTION', "the archive's days of retention need its URL");
   if (url === undefined && tiering) throw new ScriptoriumError('BAD_OPTION', "tiering needs the archive's URL");
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
-  if (url === undefined) return { wanted: null, key };
+  if (url === undefined) return { wanted: null, key, isReadOnly };
   const checked = checkStoreUrl(url);
   if (Buffer.byteLength(checked) > MAX_URL_BYTES)
     throw new ScriptoriumError('BAD_OPTION', `the archive's URL has more than ${MAX_URL_BYTES} bytes`);
@@ -62,7 +70,7 @@ export async function readArchiveOptions({
     ...(retentionDays && { retentionDays }),
     ...(tiering && { tiering }),
   };
-  return { wanted, key };
+  return { wanted, key, isReadOnly };
 }
 
 export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): ArchiveStatus['key'] {
@@ -70,11 +78,24 @@ export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): Archiv
   return keyId === key?.id ? 'fits' : 'missing';
 }
 
+const forbid: Guard = () =>
+  Promise.reject(new ScriptoriumError('FORBIDDEN', 'this worker was started with --archive-read-only'));
+
 /** Does no I/O. The caller closes it. Throws WRONG_KEY if the archive is encrypted with a key that this worker lacks. */
-export function openArchive(setting: ArchiveSetting, clusterId: string, ownArchive: OwnArchive): Archive {
+export function openArchive(
+  setting: ArchiveSetting,
+  clusterId: string,
+  ownArchive: OwnArchive,
+  guard?: Guard,
+): Archive {
   const state = keyState(setting, ownArchive);
   if (state !== 'missing')
-    return new Archive(openStore(setting.url), clusterId, state === 'fits' ? ownArchive.key : null);
+    return new Archive(
+      openStore(setting.url),
+      clusterId,
+      state === 'fits' ? ownArchive.key : null,
+      ownArchive.isReadOnly ? forbid : guard,
+    );
   const message = `the archive is encrypted with the key ${setting.keyId}; start this worker with it (--archive-key)`;
   throw new ScriptoriumError('WRONG_KEY', message);
 }

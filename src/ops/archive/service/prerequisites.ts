@@ -9,7 +9,6 @@ import { deadBy, MAX_LATER_PACKS, type PackCatalog } from '../../../wire/pack.ts
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
-import type { Listing } from '../plan/spans.ts';
 
 /** Each is in memory as a whole. */
 const PACKS_AT_ONCE = 3;
@@ -32,10 +31,10 @@ export class Prerequisites {
   readonly #packs: Set<number>;
   #learning: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: PrerequisiteParts, listing: Listing) {
+  constructor(parts: PrerequisiteParts, listed: readonly number[]) {
     this.#parts = parts;
-    this.#bundles = new Set(listing.bundles);
-    this.#packs = new Set(listing.packs.keys());
+    this.#bundles = new Set();
+    this.#packs = new Set(listed);
   }
 
   /** Resolves with the packs for the segment's header. */

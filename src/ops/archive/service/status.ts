@@ -35,6 +35,8 @@ export interface ArchiveStatus {
   readonly refusal?: string;
   /** `missing`: the archive is encrypted, and this worker has no key or another one. `unused`: it has a key, and the archive none. */
   readonly key: 'none' | 'fits' | 'missing' | 'unused';
+  /** Present if this worker was started so that it never writes to the archive. */
+  readonly isReadOnly?: true;
   /** Only at the leader. */
   readonly progress?: ArchiveProgress;
 }
@@ -95,6 +97,13 @@ const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
     remedy: 'start it with the right --archive-key',
   },
   {
+    code: 'read-only-archive',
+    severity: 'warning',
+    what: archive.isReadOnly && archive.setting !== null ? 'it may not write to the archive' : null,
+    costs: 'while it leads, nothing is archived, and the scribes keep more log',
+    remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
+  },
+  {
     code: 'other-archive',
     severity: 'warning',
     ...mismatchOf(archive),
@@ -115,12 +124,13 @@ function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<Serv
 }
 
 /** The line in `status`. It quotes errors of the store. */
-export function describeArchive({ setting, wanted, refusal, progress }: ArchiveStatus): string {
+export function describeArchive({ setting, wanted, refusal, isReadOnly, progress }: ArchiveStatus): string {
   if (setting === null) return `archive OFF, although a worker names ${wanted?.url}${refusal ? `: ${refusal}` : ''}`;
   const parts = [`archive ${setting.url}`];
   if (setting.keyId !== undefined) parts.push('encrypted');
   if (setting.retentionDays !== undefined) parts.push(`keeps ${formatCounted(setting.retentionDays, 'day')}`);
   if (setting.tiering) parts.push('tiering');
+  if (isReadOnly) parts.push('READ-ONLY');
   if (progress === undefined) return parts.join('; ');
   const { index, lagMillis, gaps, lastError } = progress;
   if (index !== null) parts.push(`through entry ${formatCount(index)}`);

@@ -4,11 +4,10 @@
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../../../core/types.ts';
 
 /** A segment is due when its first batch has waited so long, or when so many bytes wait. */
-const DUE_MILLIS = 900;
+export const DUE_MILLIS = 900;
 const DUE_BYTES = 6 * 1024 * 1024;
 /** Segments grow up to this size while the store is busy with the one before. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
@@ -54,13 +53,9 @@ export class Tail {
     if (this.#waiting.length === 1 || this.#waitingBytes >= DUE_BYTES) this.#wake?.();
   }
 
-  /** Drops what the archive has. Throws CORRUPT if its last entry is not the one that was committed here. */
-  skipThrough({ index, term }: EntryId): void {
-    const count = this.#waiting.findLastIndex(({ firstIndex }) => firstIndex <= index) + 1;
-    const last = this.#waiting[count - 1];
-    if (last !== undefined && lastIndex(last) >= index && (lastIndex(last) > index || last.term !== term))
-      throw otherHistory(index);
-    this.#remove(count);
+  /** Drops what the archive has. */
+  skipThrough({ index }: EntryId): void {
+    this.#remove(this.#waiting.findLastIndex(({ firstIndex }) => firstIndex <= index) + 1);
   }
 
   /** The next segment, or nothing if none is due. Its bytes stay as they are until `release`. */
@@ -123,9 +118,3 @@ export class Tail {
     this.#remove(this.#waiting.length);
   }
 }
-
-export const otherHistory = (index: Index): ScriptoriumError =>
-  new ScriptoriumError(
-    'CORRUPT',
-    `the archive ends with an entry ${index} that this cluster does not have, as if its disks were put back to an older copy; keep that archive, and name another with \`archive set\``,
-  );

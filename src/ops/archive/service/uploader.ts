@@ -8,23 +8,30 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Archive } from '../archive.ts';
+import type { Archive, Guard } from '../archive.ts';
 import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { prune } from '../prune.ts';
-import { Attempts, isGone, sleep } from './attempts.ts';
+import { Attempts, isGone, type Job, sleep } from './attempts.ts';
+import { CLAIM_MILLIS, Claim } from './claim.ts';
 import type { End } from './end.ts';
 import { findEnd, findGaps, type Gap } from './end.ts';
 import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
 import type { ArchiveProgress } from './status.ts';
-import { otherHistory, SEGMENT_BYTES, Tail } from './tail.ts';
+import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 
 const POLL_MILLIS = 1000;
 /** A snapshot is costly, so one is ordered for the archive only so often. */
 const ORDER_MILLIS = 30_000;
 /** Leaders may change more often than every hour, so each prunes soon after its start. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
+/**
+ * A restore lists and reads each segment after its snapshot, so one is taken when there may be so many: once an hour. A large
+ * state is worth more of them, for each part of 8 MiB.
+ */
+export const SNAPSHOT_SEGMENTS = 4000;
+const SEGMENTS_FOR_PART = 1000;
 const MAX_GAPS = 16;
 const WATCH_MILLIS = 5000;
 
@@ -46,9 +53,11 @@ export class Uploader {
   readonly #scribes: StoredHistory;
   readonly #attempts: Attempts;
   #archive: Archive | null = null;
+  #claim: Claim | null = null;
   /** The last entry that can be restored; null until the store has told. */
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
+  #snapshotParts = 0;
   /** The scribes lack something that follows this entry; -1 if nothing is known to be lacking. */
   #lostAfter: Index = -1;
   /** Timestamp of the oldest entry that is known not to be archived. */
@@ -88,15 +97,20 @@ export class Uploader {
     this.#tail.add(batch);
   }
 
-  /** Resolves when all that is committed now is archived, or after `millis`. */
+  /** Resolves when all that is committed now is archived and this writer has ended, or after `millis`. */
   flush(millis: number): Promise<void> {
     const commit = this.#worker.commitIndex();
     return new Promise((resolve) => {
       const cancel = systemClock.setTimer(this.#attempts.error === null ? millis : 0, resolve);
       this.#advanced = () => {
         if ((this.#index ?? 0) < commit && !this.#stopping.signal.aborted) return this.#tail.hurry();
-        cancel();
-        resolve();
+        this.#advanced = () => {};
+        const end = (): void => {
+          this.stop();
+          cancel();
+          resolve();
+        };
+        Promise.resolve(this.#claim?.release()).then(end, end);
       };
       this.#advanced();
     });
@@ -121,6 +135,7 @@ export class Uploader {
         this.#attempts.forget();
         this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
         this.#report(run).catch(() => {});
+        this.#holdClaim(run).catch(() => {});
         this.#untilLoss(run).then(
           () => {
             hasLost = true;
@@ -141,13 +156,17 @@ export class Uploader {
 
   async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
     const worker = this.#worker;
-    this.#archive ??= openArchive(this.setting, worker.clusterId, this.#own);
+    const open = (guard?: Guard): Archive => openArchive(this.setting, worker.clusterId, this.#own, guard);
+    this.#claim ??= new Claim(worker, this.#scribes, open(), this.#stopping.signal);
+    const claim = this.#claim;
+    this.#archive ??= open((key) => claim.beforeWrite(key));
     const archive = this.#archive;
     const end = await findEnd(archive, this.#index ?? (await this.#scribes.archivedIndex()), signal);
-    if (end.id.index > worker.tailIndex()) throw otherHistory(end.id.index);
+    await claim.take(end.id.index);
     this.#tail.skipThrough(end.id);
-    this.#snapshotIndex = end.listing.snapshots.at(-1)?.index ?? 0;
-    this.#snapshotMillis = end.listing.snapshots.at(-1)?.millis ?? end.listing.segments[0]?.firstMillis ?? null;
+    this.#snapshotIndex = end.snapshot?.index ?? 0;
+    this.#snapshotParts = end.snapshot?.parts ?? 0;
+    this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
     // Another leader may have come further since the loss was noticed.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
@@ -155,16 +174,16 @@ export class Uploader {
     const sinceMillis = worker.loggedMillis() - DAY_MILLIS;
     this.#attempts
       .repeat('looking for gaps', signal, async () => {
-        this.#gaps = (await findGaps(archive, end.listing.snapshots, sinceMillis, signal)).slice(-MAX_GAPS);
+        this.#gaps = (await findGaps(archive, sinceMillis, signal)).slice(-MAX_GAPS);
       })
       .catch(() => {});
     return [run, end.id];
   }
 
-  #newRun(archive: Archive, { listing, keys }: End, start: Index, signal: AbortSignal): Run {
+  #newRun(archive: Archive, { packs, keys }: End, start: Index, signal: AbortSignal): Run {
     const since = (): Index => Math.max(start, this.#index ?? 0);
     const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
-    return { archive, signal, prerequisites: new Prerequisites(parts, listing), canaries: new CanaryObjects(keys) };
+    return { archive, signal, prerequisites: new Prerequisites(parts, packs), canaries: new CanaryObjects(keys) };
   }
 
   /** The newest snapshot will do, unless the scribes have deleted packs that it needs. */
@@ -254,6 +273,20 @@ export class Uploader {
     for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.markArchived(this.setting.url, this.#index ?? 0);
   }
 
+  async #holdClaim({ signal }: Run): Promise<unknown> {
+    const repeat = async (job: Job, work: () => Promise<void>): Promise<never> => {
+      for (;;) {
+        await sleep(CLAIM_MILLIS.read, signal);
+        await this.#attempts.once(job, signal, work).catch(() => {});
+      }
+    };
+    const claim = this.#claim!;
+    return await Promise.all([
+      repeat('claim', () => claim.confirm()),
+      repeat('looking for other writers', () => claim.lookIfDue()),
+    ]);
+  }
+
   /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
   async #untilLoss({ archive, canaries, signal }: Run): Promise<void> {
     for (;;) {
@@ -272,7 +305,7 @@ export class Uploader {
       // One that cannot be read, or was dropped meanwhile, must not keep the newest out.
       for (const older of due.slice(0, -1)) await this.#putSnapshot(run, older).catch(() => {});
       if (due.length > 0) await this.#putSnapshot(run, due.at(-1)!);
-      await this.#snapshotDaily();
+      await this.#snapshotIfDue();
     };
     for (;;) {
       await sleep(POLL_MILLIS, signal);
@@ -283,8 +316,11 @@ export class Uploader {
   }
 
   /** A log that grows slowly has few snapshots. Retention needs one to delete anything, and a restore reads each segment after it. */
-  async #snapshotDaily(): Promise<void> {
-    const isDue = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis) >= DAY_MILLIS;
+  async #snapshotIfDue(): Promise<void> {
+    const millis = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis);
+    const segments = Math.min(millis / DUE_MILLIS, (this.#index ?? 0) - this.#snapshotIndex);
+    const isDue =
+      millis >= DAY_MILLIS || segments >= Math.max(SNAPSHOT_SEGMENTS, SEGMENTS_FOR_PART * this.#snapshotParts);
     if (!isDue || !this.#worker.takesSnapshots()) return;
     this.#snapshotMillis = this.#lastMillis;
     await this.#worker.takeSnapshot();
@@ -295,6 +331,7 @@ export class Uploader {
     const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
+    this.#snapshotParts = name.parts;
     this.#snapshotMillis = snapshot.timestampMillis;
     prerequisites.forgetBefore(snapshot.id.index);
   }

@@ -27,7 +27,6 @@ export class S3Store implements Store {
   /** Empty, or ends with a slash. */
   readonly #prefix: string;
   readonly #requests: Requests;
-  readonly #endpoint = process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || undefined;
   #connection: Promise<Connection> | undefined;
 
   /** `url` must have passed `checkStoreUrl`. */
@@ -144,7 +143,7 @@ export class S3Store implements Store {
 
   /** The client's own retries end when an answer begins, so they would not cover a body that is cut. */
   async #withRetries<T>(deadline: Deadline, attempt: Attempt<T>): Promise<T> {
-    this.#connection ??= connect(this.#endpoint);
+    this.#connection ??= connect();
     const connection = await this.#connection;
     for (let retries = 0; ; retries++) {
       try {
@@ -176,11 +175,14 @@ function withRemedy(error: unknown): unknown {
 }
 
 /** The client takes long to load and much memory, so only a process that uses a bucket loads it. */
-async function connect(endpoint: string | undefined): Promise<Connection> {
+async function connect(): Promise<Connection> {
   // It warns of what its later versions will need, but this package fixes its version.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const sdk = await import('@aws-sdk/client-s3');
-  const region = await new sdk.S3Client().config.region().catch(() => process.env.AWS_DEFAULT_REGION || DEFAULT_REGION);
+  const { config } = new sdk.S3Client();
+  // From the environment or the profile, by the rules that all tools of AWS share.
+  const endpoint = await config.serviceConfiguredEndpoint?.();
+  const region = await config.region().catch(() => process.env.AWS_DEFAULT_REGION || DEFAULT_REGION);
   const client = new sdk.S3Client({
     region,
     maxAttempts: 1,

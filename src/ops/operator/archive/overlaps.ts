@@ -6,7 +6,7 @@
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { lastIndex } from '../../../core/types.ts';
 import type { Archive } from '../../archive/archive.ts';
-import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
+import { keyOf, lastIn, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import type { Point, Restorable } from '../../archive/plan/spans.ts';
 import { orFault } from './reading.ts';
 
@@ -28,7 +28,6 @@ interface Entries {
 }
 
 const firstIn = (name: Name): number => ('index' in name ? name.index : name.firstIndex);
-const lastIn = (name: Name): number => ('index' in name ? name.index : name.lastIndex);
 
 /** Earliest first. Reads only the objects that overlap, and leaves damaged ones to whoever needs them. */
 export async function disagreementsIn(

@@ -43,6 +43,19 @@ export class Disk {
     this.identity = identity;
   }
 
+  /** As a snapshot of the volume would have it. */
+  copy(): Disk {
+    const copy = new Disk(this.identity);
+    copy.#end = this.#end;
+    for (const [sublog, log] of this.durable) copy.durable.set(sublog, log.copy());
+    for (const folder of ['blobs', 'kept', 'segments'] as const) {
+      for (const [name, file] of this[folder].files)
+        copy[folder].files.set(name, { ...file, bytes: Buffer.from(file.bytes) });
+      copy[folder].sync();
+    }
+    return copy;
+  }
+
   get usedBytes(): number {
     return this.durable.bytes + this.pendingBytes;
   }

@@ -24,6 +24,9 @@ interface Port {
   readonly accepted: Set<LinkEnd>;
 }
 
+/** Processes whose names begin with `SITE/` have addresses of their own, and reach no others. */
+const siteOf = ({ name }: Process): string => /^\w+\//.exec(name)?.[0] ?? '';
+
 export class Network {
   readonly schedule: Schedule;
   /** Bytes that were sent, by the names of sender and receiver. */
@@ -64,7 +67,7 @@ export class Network {
 
   #listen(owner: Process, options: ListenOptions): Listener {
     const { host, port } = options;
-    const address = `${host}:${port}`;
+    const address = `${siteOf(owner)}${host}:${port}`;
     if (this.#ports.get(address)?.owner.isAlive) throw new Error(`${address} is in use`);
     const accepted = new Set<LinkEnd>();
     this.#ports.set(address, { owner, options, accepted });
@@ -81,7 +84,7 @@ export class Network {
     let near: LinkEnd | null = null;
     const connect = (): void => {
       if (isCancelled) return;
-      const port = this.#ports.get(options.address);
+      const port = this.#ports.get(siteOf(owner) + options.address);
       if (port === undefined || !port.owner.isAlive) options.failed('connect ECONNREFUSED');
       else if (owner.isCutOff || port.owner.isCutOff || this.areParted(owner, port.owner))
         owner.after(RESEND_MILLIS, connect);

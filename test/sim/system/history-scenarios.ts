@@ -1,0 +1,298 @@
+/** An archive holds one history whatever copies of its cluster do, and using it costs no more when it is old. */
+
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { lastIndex } from '../../../src/core/types.ts';
+import { keyOf } from '../../../src/ops/archive/format/names.ts';
+import { firstOf } from '../../../src/ops/archive/lister.ts';
+import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { SNAPSHOT_SEGMENTS } from '../../../src/ops/archive/service/uploader.ts';
+import { encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
+import { demand } from '../violation.ts';
+import {
+  ARCHIVE,
+  archiveOf,
+  demandCommands,
+  demandLevel,
+  demandNoHoles,
+  leaderOf,
+  start,
+} from './archive-scenarios.ts';
+import { Cluster } from './cluster.ts';
+import { millisOf, OldStore } from './edges/old-store.ts';
+import type { SystemMutant } from './mutants.ts';
+import { PROGRESS, type Scene, snapshot } from './stage.ts';
+import { Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+const ONE_HISTORY = 'two-histories';
+const AGELESS = 'cost-of-age';
+
+/** From the disks as they are now, on a network of its own. */
+function copyOf({ world, cluster }: Scene, site: string): Cluster {
+  const copy = new Cluster(world, cluster.image, 1, cluster.scribes.length, `${site}/`);
+  copy.file = cluster.file;
+  for (const scribe of cluster.scribes) world.disks.set(copy.directoryOf(scribe), cluster.diskOf(scribe).copy());
+  return copy;
+}
+
+function killAll(cluster: Cluster): void {
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+}
+
+async function write(witness: Witness, count = 5): Promise<void> {
+  witness.commandBytes = 100;
+  witness.write();
+  await witness.demandWrites(count, PROGRESS);
+  await witness.rest();
+}
+
+async function demandFinding(cluster: Cluster, code: string): Promise<void> {
+  const isTold = await cluster.world.until(30_000, async () => (await cluster.findings()).includes(code), 2000);
+  demand(isTold, ONE_HISTORY, () => `${cluster.site || 'the original'} has no finding ${code}`);
+}
+
+/** A copy runs, takes writes, and says why it archives nothing. */
+async function trial(copy: Cluster, code: string, writes?: number): Promise<void> {
+  copy.startAll();
+  await write(new Witness(copy), writes);
+  await demandFinding(copy, code);
+  killAll(copy);
+}
+
+function verified({ world, cluster: { operator, file } }: Scene) {
+  const { Archive } = operator.load('ops/archive/archive.js');
+  return operator
+    .load('ops/operator/archive/verify.js')
+    .verifyArchive(new Archive(world.bucket.direct, file.clusterId));
+}
+
+async function demandHistoryOf(scene: Scene, witness: Witness): Promise<void> {
+  const { isWhole, faults } = await verified(scene);
+  demand(isWhole, ONE_HISTORY, () => faults.join());
+  await demandLevel(scene);
+  await demandCommands(scene, witness, 0);
+}
+
+/** The store fails the puts and gets that `isRefused` picks. Call it before any server starts. */
+function refuse({ bucket }: World, isRefused: (process: string, key: string) => boolean): void {
+  const storeOf = bucket.storeOf.bind(bucket);
+  const refusal = () => Promise.reject(new ScriptoriumError('STORE_FAILED', 'the simulated store refuses'));
+  bucket.storeOf = (owner) => {
+    const store = storeOf(owner);
+    return {
+      ...store,
+      put: (key, ...rest) => (isRefused(owner.name, key) ? refusal() : store.put(key, ...rest)),
+      get: (key, ...rest) => (isRefused(owner.name, key) ? refusal() : store.get(key, ...rest)),
+    };
+  };
+}
+
+async function quiet(world: World): Promise<[Scene, Witness]> {
+  const scene = await start(world);
+  const witness = new Witness(scene.cluster);
+  await write(witness);
+  await demandLevel(scene);
+  return [scene, witness];
+}
+
+/** Copies of the disks are started beside the quiet original, and while that is down. None of them gets to write. */
+export async function copiedCluster(world: World): Promise<void> {
+  const [scene, witness] = await quiet(world);
+  const { cluster, random } = scene;
+  const beside = copyOf(scene, 'beside');
+  if (random.chance(0.5)) beside.workerOptions = cluster.workerOptions;
+  await trial(beside, 'other-history');
+  await demandHistoryOf(scene, witness);
+  killAll(cluster);
+  await trial(beside, 'other-history');
+
+  const [harmless, { puts }] = [copyOf(scene, 'harmless'), world.bucket];
+  harmless.addWorker();
+  harmless.workerOptions = { archive: { ...ARCHIVE, readOnly: true } };
+  await trial(harmless, 'read-only-archive', 100);
+  demand(world.bucket.puts === puts, ONE_HISTORY, () => 'a read-only copy has written');
+
+  // That copy's log stays the longer one, so only its entries tell.
+  cluster.startAll();
+  await write(witness);
+  await demandLevel(scene);
+  killAll(cluster);
+  harmless.workerOptions = {};
+  await trial(harmless, 'other-history');
+  cluster.startAll();
+  await write(witness);
+  await demandHistoryOf(scene, witness);
+}
+
+/** An object of another history appears. Later a copy takes the archive while the original cannot reach it. */
+export async function rivalWriters(world: World): Promise<void> {
+  let isBarred = false;
+  refuse(world, (process) => isBarred && !process.startsWith('rival/'));
+  const [scene, witness] = await quiet(world);
+  const [{ cluster }, archive] = [scene, archiveOf(scene)];
+  const last = (await archive.getSegment((await archive.lister().stretchAt()).segments.at(-1)!)).batches.at(-1)!;
+  const other = encodeNoopBatch({ ...last, firstIndex: lastIndex(last), timestampMillis: last.timestampMillis + 1 });
+  const name = await archive.putSegment({ batches: [other], packs: [] });
+  await demandFinding(cluster, 'other-history');
+  demand(!(await verified(scene)).isWhole, ONE_HISTORY, () => 'verify finds nothing');
+  await archive.delete([keyOf(name)]);
+  await write(witness);
+  await demandHistoryOf(scene, witness);
+
+  const copy = copyOf(scene, 'rival');
+  const rival = [{ ...scene, cluster: copy }, new Witness(copy)] as const;
+  isBarred = true;
+  copy.startAll();
+  await write(rival[1]);
+  await demandLevel(rival[0]);
+  await write(witness);
+  isBarred = false;
+  await demandFinding(cluster, 'other-history');
+  await world.sleep(3000);
+  await write(rival[1]);
+  await demandHistoryOf(...rival);
+}
+
+/** The store takes everything but segments while a snapshot is taken. */
+export async function slowLog(world: World): Promise<void> {
+  let isStuck = false;
+  refuse(world, (_, key) => isStuck && key.includes('/log/'));
+  const [scene, witness] = await quiet(world);
+  demandNoHoles(scene);
+  isStuck = true;
+  await write(witness);
+  demand(await snapshot(scene), PROGRESS, () => 'no snapshot');
+  await world.sleep(5000);
+  isStuck = false;
+  await demandHistoryOf(scene, witness);
+}
+
+/** The leader bounds the segments between two snapshots. Then five years of such an archive are used in every way. */
+export async function oldArchive(world: World): Promise<void> {
+  const [scene] = await quiet(world);
+  const { cluster, random } = scene;
+  killAll(cluster);
+  world.leaptMillis += SNAPSHOT_SEGMENTS * 1000;
+  cluster.startAll();
+  const client = await cluster.connect('load');
+  await client.proposeSyntheticBatch(Array(SNAPSHOT_SEGMENTS).fill(Buffer.alloc(1)), { deadlineMillis: 60_000 });
+  const hasSnapshot = () => (archiveFigures(leaderOf(cluster))?.progress?.snapshotIndex ?? 0) > 0;
+  demand(await world.until(30_000, hasSnapshot), AGELESS, () => 'no snapshot ends the stretch');
+  await client.close();
+  killAll(cluster);
+
+  const { operator } = cluster;
+  const stretches = Math.ceil((5 * 365.25 * 86_400) / SNAPSHOT_SEGMENTS);
+  const end = stretches * SNAPSHOT_SEGMENTS - 1;
+  const old = random.integer(10, stretches - 10) * SNAPSHOT_SEGMENTS - 2;
+  const store = new OldStore(cluster.file.clusterId, end, SNAPSHOT_SEGMENTS);
+  const archive = new (operator.load('ops/archive/archive.js').Archive)(store, cluster.file.clusterId);
+  const demandCheap = async (what: string, expected: unknown, work: () => Promise<unknown>): Promise<void> => {
+    store.lists = 1; // a command has first asked which clusters there are
+    store.listed = () => demand(store.lists <= 20, AGELESS, () => `${what} takes over 20 list requests`);
+    const found = await work();
+    world.note(`${what}: ${store.lists} list requests`);
+    demand(found === expected, 'not-archived', () => `${what} gives ${found}, not ${expected}`);
+  };
+
+  const { restoreFromArchive } = operator.load('ops/operator/archive/restore.js');
+  for (const [until, index] of [
+    [undefined, end],
+    [{ millis: millisOf(old) }, old],
+  ] as const)
+    await demandCheap(`a restore of entry ${index}`, index, async () => {
+      cluster.file = cluster.newFile();
+      const homes = [{ scribeId: 's1', directory: cluster.directoryOf(cluster.scribes[0]!) }];
+      return (await restoreFromArchive(archive, cluster.file, homes, { until })).reached.index;
+    });
+  await demandCheap('a new leader', end, async () => {
+    const { findEnd } = operator.load('ops/archive/service/end.js');
+    return (await findEnd(archive, 0, new AbortController().signal)).id.index;
+  });
+  await demandCheap('the change feed', old + 3, async () => {
+    const { batches } = await operator.load('ops/operator/archive/history.js').historyFrom(archive, old + 3, 0);
+    return (await firstOf(batches()[Symbol.asyncIterator]()))?.firstIndex;
+  });
+  await demandCheap('retention', true, async () => {
+    const options = { days: 1, nowMillis: millisOf(SNAPSHOT_SEGMENTS) + DAY_MILLIS };
+    return (await operator.load('ops/archive/prune.js').prune(archive, options)).deletedObjects > SNAPSHOT_SEGMENTS;
+  });
+  const begun = new Error('it has begun to read');
+  const progress = (): never => {
+    throw begun;
+  };
+  await demandCheap('the beginning of verify', begun, () =>
+    operator
+      .load('ops/operator/archive/verify.js')
+      .verifyArchive(archive, { progress })
+      .catch((error) => error),
+  );
+  await demandCheap('the beginning of replay', begun, () =>
+    operator
+      .load('ops/operator/archive/history.js')
+      .historyOfOneCode(archive, undefined, progress)
+      .catch((error) => error),
+  );
+}
+
+const CLAIM = 'ops/archive/service/claim.js';
+
+export const HISTORY_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a leader does not wait for the holder of the claim',
+    scenario: 'copiedCluster',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: CLAIM, find: "holder === '' && !this.#wasRefused", replace: 'true' }],
+  },
+  {
+    name: 'the holder of the claim answers without a new entry',
+    scenario: 'copiedCluster',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: CLAIM, find: 'this.#scribes.extend();', replace: '' }],
+  },
+  {
+    name: 'a leader goes on with any archive that is no longer than its log',
+    scenario: 'copiedCluster',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: CLAIM, find: 'own.term === term &&', replace: 'true ||' }],
+  },
+  {
+    name: 'a leader trusts its claim for ever',
+    scenario: 'rivalWriters',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#trustedUntil', replace: 'false' }],
+  },
+  {
+    name: 'a leader does not look for objects of others',
+    scenario: 'rivalWriters',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#lookAt', replace: 'false' }],
+  },
+  {
+    name: 'readers do not compare objects that overlap',
+    scenario: 'rivalWriters',
+    caughtBy: ONE_HISTORY,
+    seed: 1,
+    patches: [{ file: 'ops/operator/archive/overlaps.js', find: '!agree(one, other)', replace: 'false' }],
+  },
+  {
+    name: 'snapshots are listed from the first',
+    scenario: 'oldArchive',
+    caughtBy: AGELESS,
+    seed: 1,
+    patches: [{ file: 'ops/archive/lister.js', find: '(await firstOf(pointers)) ?? 0', replace: '0' }],
+  },
+  {
+    name: 'a snapshot is archived before its log',
+    scenario: 'slowLog',
+    caughtBy: 'hole-in-archive',
+    seed: 1,
+    patches: [{ file: 'ops/archive/service/uploader.js', find: 'id.index <= (this.#index ?? 0)', replace: 'true' }],
+  },
+];
