@@ -5,11 +5,20 @@ import { rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Archive } from '../../../src/ops/archive/archive.ts';
-import { packKey, partKey, segmentKey, snapshotKey, uploadOf } from '../../../src/ops/archive/format/names.ts';
+import {
+  packKey,
+  partKey,
+  pointerKeys,
+  segmentKey,
+  snapshotKey,
+  uploadOf,
+} from '../../../src/ops/archive/format/names.ts';
+import { Lister } from '../../../src/ops/archive/lister.ts';
 import { planRestore, type RestorePlan, type Until } from '../../../src/ops/archive/plan/restore.ts';
 import { DAY_MILLIS, replacedBy } from '../../../src/ops/archive/plan/retention.ts';
 import { holesOf, type Restorable, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { prune } from '../../../src/ops/archive/prune.ts';
+import { historyFrom, historyOfOneCode } from '../../../src/ops/operator/archive/history.ts';
 import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { sourceOf } from '../operator/snapshot-sources.ts';
@@ -103,6 +112,26 @@ test('a restore until a time has every entry of that time that the archive knows
   fc.assert(property, RUNS);
 });
 
+test('a stretch restores what the whole listing does, whichever pointers are lost or lead nowhere', async () => {
+  const property = fc.asyncProperty(aListing, fc.array(aSnapshot), anIndex, async (whole, pointed, at) => {
+    const heads = whole.snapshots.flatMap((name) => [snapshotKey(name), partKey(uploadOf(name), 0)]);
+    const keys = [...new Set([...whole.segments.map(segmentKey), ...heads, ...pointed.flatMap(pointerKeys)])].sort();
+    const lister = new Lister(async function* (folder, after = '') {
+      for (const key of keys) if (key.startsWith(folder) && key > after) yield { key, bytes: 1, writtenMillis: 0 };
+    }, false);
+    for (const until of [undefined, { index: at }, { millis: at }]) {
+      const [part, all] = [await lister.stretchAt(until), whole]
+        .map((names) => planRestore(names, until))
+        .map((plan) => (plan.kind === 'plan' ? carryOut(plan, until) : plan.kind));
+      assert.equal(part, all);
+    }
+    const seen = new Set<string>();
+    for await (const { segments } of lister.stretches(null)) for (const name of segments) seen.add(segmentKey(name));
+    assert.deepEqual(seen, new Set(whole.segments.map(segmentKey)));
+  });
+  await fc.assert(property, RUNS);
+});
+
 test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', async () => {
   // Pack n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
   const somePacks = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
@@ -191,6 +220,23 @@ test('only what the newest snapshot before the time replaces is deleted', async 
   assert.deepEqual(await summaryOf(archive), { spans: [[20, 40]], packs: [1, 3, 4], uploads: 2 });
   await prune(archive, { days: 1, nowMillis: nowMillis + 1000 * DAY_MILLIS });
   assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], packs: [1, 4], uploads: 1 });
+});
+
+test('readers go from stretch to stretch, as far as a hole', async () => {
+  const { archive } = temporaryArchive();
+  await fill(archive);
+  const read = async (history: ReturnType<typeof historyFrom>): Promise<number[]> => {
+    const indexes: number[] = [];
+    for await (const { firstIndex } of (await history).batches()) indexes.push(firstIndex);
+    return indexes;
+  };
+  assert.deepEqual(await read(historyFrom(archive, 20, 0)), from(11, 40));
+  assert.deepEqual(await read(historyFrom(archive, 1, millisOfDay(21))), from(21, 40));
+  assert.deepEqual(await read(historyOfOneCode(archive, { index: 33 })), from(1, 33));
+  const { segments } = await archive.lister().stretchAt({ index: 16 });
+  await archive.delete(segments.filter(({ firstIndex }) => firstIndex === 16).map(segmentKey));
+  assert.deepEqual(await read(historyFrom(archive, 1, 0)), from(1, 15));
+  assert.deepEqual(await read(historyOfOneCode(archive, undefined)), from(21, 40));
 });
 
 test('a snapshot that is damaged, or has lost a pack, replaces nothing', async () => {

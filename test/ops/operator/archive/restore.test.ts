@@ -176,6 +176,21 @@ test('restoring', async (context) => {
     assert.equal((await restore(other, { until: { index: a - 1 } })).reached.index, a - 1);
   });
 
+  await context.test('refuses to choose between two histories, also if one is only in a snapshot', async () => {
+    const other = copy();
+    await other.putSegment({
+      batches: [f, f + 1].map((firstIndex) => encodeSkipBatch({ ...last, firstIndex }, b)),
+      packs: [],
+    });
+    assert.match((await refusal(other)).message, new RegExp(`two histories.*--until ${f - 1}\``));
+    assert.equal((await restore(other, { until: { index: f - 1 } })).reached.index, f - 1);
+
+    const mixed = copy();
+    const { snapshot, packs, blocks } = await mixed.getSnapshot((await mixed.lister().startFor())!);
+    await mixed.putSnapshot({ snapshot: { ...snapshot, id: { index: f, term: last.term + 1 } }, packs }, blocks());
+    assert.match((await refusal(mixed)).message, /two histories: log.* and snapshots/);
+  });
+
   await context.test('tells a wrong key from damage', async () => {
     const other = new Archive(openStore(url), archive.clusterId, new ArchiveKey(newKeyText()));
     for (const until of [undefined, { index: 1 }]) assert.equal((await refusal(other, { until })).code, 'WRONG_KEY');

@@ -45,7 +45,7 @@ export class Disk {
 
   /** As a snapshot of the volume would have it. */
   copy(): Disk {
-    const copy = new Disk(this.identity);
+    const copy = new Disk(this.identity, this.capacityBytes);
     copy.#end = this.#end;
     for (const [sublog, log] of this.durable) copy.durable.set(sublog, log.copy());
     for (const folder of ['blobs', 'kept', 'segments'] as const) {
