@@ -1,45 +1,44 @@
 /**
- * The clock for the timestamps of log entries. It follows the system clock but never goes back: while it is ahead, it
- * runs slower. It ignores a far jump ahead while the cluster runs, because timers would fire and data expire too early.
+ * The clock for the timestamps of log entries. It runs by elapsed time, and only a majority of the scribes' clocks sets it:
+ * a leap fires timers and expires data, which cannot be undone. Timestamps never go back; while they are ahead, they run slower.
  */
 import type { Clock } from './clock.ts';
-import type { Logger } from './log.ts';
 
-/** A system clock that is ahead of the log's timestamps by at most this many milliseconds is always trusted. */
-const LEAP_MILLIS = 60_000;
-/** Maximum jump of the log's timestamps after a start, in milliseconds: the cluster may have been down for a year. */
-const MAX_GAP_MILLIS = 366 * 24 * 3_600_000;
-/** A time before this date comes from a machine whose clock was never set. */
-const FIRST_CREDIBLE_MILLIS = Date.UTC(2020);
-/** If the log's clock is ahead of the system clock, slow it to this fraction of real time until both are equal. */
-const SLOWER = 0.9;
-/** Log entries are live, not replayed, if their timestamps advance as fast as real time (±5 %) for this many ms. */
-const SAMPLE_MILLIS = 5000;
-const JITTER = 0.05;
+/** What scribes tell is late by its way here. So this machine's clock gives the exact time, while it is so near to theirs. */
+const NEAR_MILLIS = 1000;
+/** A time that seems to have gone back by less than this may only have been long on its way. */
+export const MAX_DELAY_MILLIS = 10_000;
+/** A clock that is ahead loses this share of the elapsed time. */
+const SLEW = 0.1;
 
-/** A timestamp from the log, and the monotonic time (`Clock.now`) at which it was current. */
-interface Reading {
-  readonly logged: number;
-  readonly at: number;
+/** A majority of clocks has reached `earliest`, and a majority has not passed `latest`. Infinite if too few are heard. */
+interface TimeBounds {
+  readonly earliest: number;
+  readonly latest: number;
 }
 
+/** An offset is a time of day less `Clock.now`, so it stays the same while time passes. */
 export class LoggedClock {
   readonly #clock: Clock;
-  readonly #log: Logger;
-  #latest: Reading | null = null;
-  #sample: Reading | null = null;
-  /** True once this process has seen the timestamp of a new entry. After a start, old entries are replayed first. */
-  #isLive = false;
-  #refusing = false;
+  /** If true, `clock` alone decides. For tests that move the time. */
+  readonly isOverridden: boolean;
+  #offset = Number.NEGATIVE_INFINITY;
+  #latestOffset = Number.POSITIVE_INFINITY;
+  #boundedAt = 0;
+  /** False until a majority was heard or an entry was stamped. */
+  #isSet = false;
+  /** The latest timestamp in the log, and the `Clock.now` at which it came. */
+  #loggedMillis = Number.NEGATIVE_INFINITY;
+  #loggedAt = 0;
 
-  constructor(clock: Clock, log: Logger) {
+  constructor(clock: Clock, isOverridden = false) {
     this.#clock = clock;
-    this.#log = log;
+    this.isOverridden = isOverridden;
   }
 
-  /** The timestamp that a new entry would get now, in whole milliseconds since 1970. */
+  /** The timestamp that a new entry would get now, in whole milliseconds since 1970. A guess until the clock is set. */
   now(): number {
-    return Math.floor(this.#read().logged);
+    return Math.floor(this.#read(this.#clock.now()));
   }
 
   /** A timer for whoever waits for a logged time. If a test moves the time, it fires early. */
@@ -47,46 +46,38 @@ export class LoggedClock {
 
   /** Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log. */
   stamp(atLeastMillis: number): number {
-    const { logged, at, refused } = this.#read();
-    if (refused && !this.#refusing) {
-      const times = { clock: dateOf(this.#clock.wallMillis()), logged: dateOf(logged) };
-      this.#log.error(
-        times,
-        'the clock of this machine is far ahead of the log: set it right; logged time follows elapsed time',
-      );
-    }
-    this.#refusing = refused;
-    this.#latest = { logged: Math.max(atLeastMillis, logged), at };
-    this.#isLive = true;
-    return Math.floor(this.#latest.logged);
+    if (atLeastMillis > this.#loggedMillis) this.heard(atLeastMillis);
+    const at = this.#clock.now();
+    this.#isSet = true;
+    this.#loggedMillis = this.#read(at);
+    this.#loggedAt = at;
+    return Math.floor(this.#loggedMillis);
   }
 
-  /** Moves this clock forward to the timestamp of a log entry from another worker, if that timestamp is later. */
+  /** Takes in the timestamp of another worker's entry. The entry may be old, so it is at least that late now. */
   heard(timestampMillis: number): void {
     const at = this.#clock.now();
-    const sample = this.#sample ?? { logged: timestampMillis, at };
-    const passed = at - sample.at;
-    if (this.#sample === null || passed >= SAMPLE_MILLIS) {
-      if (passed > 0 && Math.abs(timestampMillis - sample.logged - passed) <= JITTER * passed) this.#isLive = true;
-      this.#sample = { logged: timestampMillis, at };
-    }
-    if (this.#latest === null || timestampMillis > this.#latest.logged + at - this.#latest.at)
-      this.#latest = { logged: timestampMillis, at };
+    this.#offset = Math.max(this.#offset, Math.min(timestampMillis - at, this.#latestOffset));
+    if (timestampMillis <= this.#loggedMillis) return;
+    this.#loggedMillis = timestampMillis;
+    this.#loggedAt = at;
   }
 
-  #read(): Reading & { readonly refused: boolean } {
+  /** Moves this clock as little as it takes to lie within what the scribes say now. */
+  bound({ earliest, latest }: TimeBounds): void {
     const at = this.#clock.now();
-    const wall = this.#clock.wallMillis();
-    if (this.#latest === null) return { logged: wall, at, refused: false };
-    const elapsed = at - this.#latest.at;
-    const logged = this.#latest.logged + elapsed;
-    const gap = wall - logged;
-    if (gap < 0) return { logged: Math.max(wall, this.#latest.logged + SLOWER * elapsed), at, refused: false };
-    const mayHaveStoodStill = !this.#isLive && (gap <= MAX_GAP_MILLIS || logged < FIRST_CREDIBLE_MILLIS);
-    return gap <= LEAP_MILLIS || mayHaveStoodStill
-      ? { logged: wall, at, refused: false }
-      : { logged, at, refused: true };
+    this.#latestOffset = latest - at;
+    const ahead = this.#offset - this.#latestOffset;
+    if (ahead > 0) this.#offset -= ahead > MAX_DELAY_MILLIS ? ahead : Math.min(ahead, SLEW * (at - this.#boundedAt));
+    this.#offset = Math.max(this.#offset, earliest - at);
+    this.#boundedAt = at;
+    this.#isSet ||= Number.isFinite(earliest);
+  }
+
+  #read(at: number): number {
+    const own = this.#clock.wallMillis();
+    const agreed = at + this.#offset;
+    const takesOwn = this.isOverridden || !this.#isSet || Math.abs(own - agreed) <= NEAR_MILLIS;
+    return Math.max(takesOwn ? own : agreed, this.#loggedMillis + (1 - SLEW) * (at - this.#loggedAt));
   }
 }
-
-const dateOf = (millis: number): string => new Date(millis).toISOString();

@@ -199,6 +199,12 @@ export interface IndexReply {
   readonly index: Index | null;
 }
 
+/** Scribe to worker: my clock says so many milliseconds since 1970. It decides timestamps, and nothing in Raft (P34). */
+interface Time {
+  readonly kind: 'time';
+  readonly wallMillis: number;
+}
+
 export type Message =
   | Probe
   | ProbeReply
@@ -217,4 +223,5 @@ export type Message =
   | LeaderNotice
   | LeaderGone
   | IndexRequest
-  | IndexReply;
+  | IndexReply
+  | Time;

@@ -59,6 +59,27 @@ function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): nu
   return values[commitQuorumOf(set) - 1] ?? 0;
 }
 
+/**
+ * The time of day that a majority of the voters' clocks has reached, and that which a majority has not passed; infinite if too
+ * few are heard. Always a majority, since a commit quorum may be one scribe. Beside a single voter, the worker's own clock counts.
+ */
+export function timeBoundsOf(
+  configuration: Configuration,
+  ownMillis: number,
+  millisOf: (storageUuid: StorageUuid) => number | null,
+): { readonly earliest: number; readonly latest: number } {
+  let [earliest, latest] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
+  for (const { scribes } of sets(configuration)) {
+    const clocks = scribes.map(({ storageUuid }) => millisOf(storageUuid));
+    if (clocks.length === 1) clocks.push(ownMillis);
+    const needed = majority(clocks.length);
+    const times = clocks.filter((millis) => millis !== null).sort((one, other) => one - other);
+    earliest = Math.min(earliest, times.at(-needed) ?? Number.NEGATIVE_INFINITY);
+    latest = Math.max(latest, times.at(needed - 1) ?? Number.POSITIVE_INFINITY);
+  }
+  return { earliest, latest };
+}
+
 function distinct(members: readonly ScribeMember[]): readonly ScribeMember[] {
   return [...new Map(members.map((member) => [member.storageUuid, member])).values()];
 }

@@ -49,6 +49,7 @@ export const FRAME_TYPES = {
   transferVote: 31,
   leaderGone: 32,
   objection: 33,
+  time: 34,
   propose: 48,
   proposed: 49,
   query: 50,

@@ -74,6 +74,7 @@ const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind'
   }),
   indexRequest: struct({ request: u64 }),
   indexReply: struct({ request: u64, index: nullable(u64) }),
+  time: struct({ wallMillis: WHOLE_MILLIS }),
 };
 
 function writeAppend(head: ByteWriter, message: Append): void {

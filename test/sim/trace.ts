@@ -59,6 +59,8 @@ export function describeMessage(message: Message): string {
       return `objection T${message.term} committed ${describeId(message.committed)}`;
     case 'leaderGone':
       return `leaderGone turn ${message.turn} T${message.answer.term} tail ${describeId(message.answer.tail)}`;
+    case 'time':
+      return `time ${message.wallMillis}`;
     case 'indexRequest':
       return `indexRequest #${message.request}`;
     case 'indexReply':

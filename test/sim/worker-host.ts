@@ -165,7 +165,7 @@ export class WorkerHost extends Host {
           metrics: new WorkerMetrics(clock),
           clock,
           random: () => this.random.next(),
-          loggedClock: new LoggedClock(clock, silentLogger),
+          loggedClock: new LoggedClock(clock, true),
           log: silentLogger,
           links: linksThrough(({ to, message }) => this.#say(to, message)),
           failed: (error) => {

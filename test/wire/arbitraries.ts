@@ -212,6 +212,7 @@ export const messages: { readonly [K in Message['kind']]: fc.Arbitrary<Extract<M
   }),
   objection: record({ kind: fc.constant('objection'), term: positive, incarnation: hex128, committed: entryId }),
   leaderGone: record({ kind: fc.constant('leaderGone'), turn: u32, answer: probeReply }),
+  time: record({ kind: fc.constant('time'), wallMillis: integer }),
   indexRequest: record({ kind: fc.constant('indexRequest'), request: integer }),
   indexReply: record({
     kind: fc.constant('indexReply'),

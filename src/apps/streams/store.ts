@@ -71,7 +71,7 @@ export class StreamStore {
     return persist(() => this.#service.read(query, { deadlineMillis: waitMillis + READ_MILLIS }), waiter, true);
   }
 
-  /** The leader's clock decides whether a stream has expired, so this worker's clock only makes it ask. */
+  /** The log's clock decides whether a stream has expired, so this worker's clock only makes it ask. */
   async describe(log: string, waiter: Waiter): Promise<Description | Absence> {
     const ask = async () => DESCRIPTION.decode(await this.#query(DESCRIBE_QUERY.encode(log), waiter));
     const stream = await ask();

@@ -209,10 +209,7 @@ class MovableClock {
   /** Each ends the sleep of a service that waits for a logged time. */
   readonly #sleepers = new Set<() => void>();
 
-  /**
-   * For the workers. Its monotonic time moves with its date, so that `LoggedClock` takes an advance for time that has
-   * passed, not for a wrong clock.
-   */
+  /** For the workers. Its monotonic time keeps to its date, or the log's time would pass while the date stands still. */
   readonly source: Clock = {
     ...systemClock,
     now: () => this.nowMillis,

@@ -13,7 +13,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
-import { entriesIn, PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
+import { entriesIn, PROTOCOL_MIN, protocolOf, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
 import { addressOf, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
@@ -225,6 +225,12 @@ export class Links {
     if (peer === undefined) return false;
     const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
     return this.#understands(peer, message) && peer.link.send(this.#frameOf(message));
+  }
+
+  /** Sends a message that a server can do without. One that is too old for it keeps its link. */
+  offer(to: PeerKey, message: Message): void {
+    const peer = this.#peers.get(to);
+    if (peer?.isReader === false && protocolOf(message) <= peer.protocol) this.send(to, message);
   }
 
   /** Sends these messages in order, or loses them as `send` does. An append for several peers in a row is handed over once. */

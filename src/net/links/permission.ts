@@ -81,6 +81,7 @@ const MESSAGES: Readonly<Record<Message['kind'], readonly `${Sender} to ${PeerRo
   follow: ['worker to worker'],
   leaderNotice: ['scribe to worker', 'worker to worker'],
   leaderGone: ['scribe to worker'],
+  time: ['scribe to worker'],
   indexRequest: ['worker to worker'],
   indexReply: ['worker to worker'],
 };

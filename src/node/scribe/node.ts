@@ -39,6 +39,7 @@ import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart, reaches } from './retention/log-start.ts';
 import type { Unarchived } from './retention/plan.ts';
+import { TimeSignal } from './time-signal.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 /** What the blob store asks about the log. */
@@ -106,6 +107,7 @@ export class ScribeNode {
   readonly #blobs: BlobStore;
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
+  readonly #timeSignal: TimeSignal;
   readonly #search: WorkerSearch;
   readonly #settings: SettingsLease;
   readonly #device: string | null;
@@ -115,6 +117,7 @@ export class ScribeNode {
     directory: string;
     journal: Journal;
     links: Links;
+    timeSignal: TimeSignal;
     listener: Listener;
     driver: ScribeDriver;
     blobs: BlobStore;
@@ -130,6 +133,7 @@ export class ScribeNode {
   }) {
     this.#journal = parts.journal;
     this.#links = parts.links;
+    this.#timeSignal = parts.timeSignal;
     this.#listener = parts.listener;
     this.#driver = parts.driver;
     this.#blobs = parts.blobs;
@@ -236,6 +240,7 @@ export class ScribeNode {
     assertFinished(options.directory);
     const journal: Journal = await retry(() => Journal.open(journalOptions));
     let node: ScribeNode | null = null;
+    let timeSignal: TimeSignal | null = null;
     let begun: Links | null = null;
     try {
       const { clusterId, scribeId, storageUuid } = journal.identity;
@@ -268,6 +273,7 @@ export class ScribeNode {
         handlers: {
           linkUp: (from, peer) => {
             metrics.history.linkUp(from, peer);
+            if (peer.role === 'worker') timeSignal?.tell(from);
             driver?.step({ kind: 'linkUp', from, peer });
             mendSoon();
           },
@@ -301,6 +307,7 @@ export class ScribeNode {
         },
       });
       begun = links;
+      timeSignal = new TimeSignal(links);
       let peers: ReadonlySet<string> = new Set();
       let called: readonly string[] = [];
       const wantLinks = (): void => links.want(new Set([...peers, ...called]));
@@ -392,6 +399,7 @@ export class ScribeNode {
         directory: options.directory,
         journal,
         links,
+        timeSignal,
         listener,
         driver,
         blobs,
@@ -417,6 +425,7 @@ export class ScribeNode {
     } catch (error) {
       blobs?.halt();
       driver?.stop();
+      timeSignal?.stop();
       await begun?.close();
       await blobs?.stop();
       await journal.close();
@@ -487,6 +496,7 @@ export class ScribeNode {
    */
   async stop(): Promise<void> {
     this.#search.stop();
+    this.#timeSignal.stop();
     this.#blobs.halt();
     this.metrics.stop();
     this.#driver.stop();

@@ -20,6 +20,7 @@ import { changeMembers } from './change-members.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
+import { ScribeClocks } from './health/scribe-clocks.ts';
 import { statusOf } from './health/worker-status.ts';
 import { startHost } from './hosts.ts';
 import { Members } from './members.ts';
@@ -39,6 +40,7 @@ export class WorkerIncarnation {
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #relay: LeaderRelay;
   readonly #tickets: TicketReader;
+  readonly #clocks: ScribeClocks;
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
@@ -57,6 +59,7 @@ export class WorkerIncarnation {
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
     this.#tickets = new TicketReader(options.access);
+    this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.troubles);
     this.host = host;
     const incarnation = randomHex(16);
     const address = options.advertise ?? addressOf(options.host, options.port);
@@ -204,12 +207,14 @@ export class WorkerIncarnation {
   #linkDown(from: PeerKey): void {
     this.#memory.linkEnded();
     this.#peers.delete(from);
+    this.#clocks.linkDown(from);
     this.#options.metrics.history.linkDown(from);
     this.#driver?.step({ kind: 'linkDown', from });
   }
 
   #receive(from: PeerKey, message: Message): void {
-    if (this.#driver !== null) this.#driver.step({ kind: 'message', from, message });
+    if (message.kind === 'time') this.#clocks.heard(from, message.wallMillis);
+    else if (this.#driver !== null) this.#driver.step({ kind: 'message', from, message });
     else if (message.kind === 'probeReply') void this.#heardScribe(from, message);
   }
 
@@ -260,6 +265,7 @@ export class WorkerIncarnation {
           this.#jobs?.services.changed();
         }),
     });
+    this.#clocks.follow(this.#driver);
     this.#members = new Members(this.#driver, {
       ...common,
       contacts: () => this.#contacts,

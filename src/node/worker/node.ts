@@ -64,7 +64,7 @@ const RESTART_PAUSE_MILLIS = 50;
 export interface WorkerOverrides {
   /**
    * The source of logged time, which all workers of the cluster should share. Timeouts keep to the system's clock.
-   * @defaultValue the system's clock
+   * @defaultValue a majority of the scribes' clocks
    */
   readonly clock?: Clock;
   /**
@@ -162,7 +162,7 @@ export abstract class BareWorker implements LogService {
       clock: systemClock,
       log: this.#log,
     });
-    this.#loggedClock = new LoggedClock(clock, this.#log);
+    this.#loggedClock = new LoggedClock(clock, clock !== systemClock);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;

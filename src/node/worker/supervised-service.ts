@@ -19,7 +19,7 @@ import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from
 
 const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
-/** The logged clock follows the system clock, which may be set forward during a sleep. */
+/** The logged clock follows the scribes' clocks, which may be set forward during a sleep. */
 const MAX_SLEEP_MILLIS = 10_000;
 /** `wake` and `livePacks` count as hanging after so long, and `read` so long after its caller's deadline. */
 const HANG_MILLIS = 30_000;

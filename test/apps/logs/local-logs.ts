@@ -8,7 +8,6 @@ import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
 import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
-import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
@@ -68,10 +67,7 @@ export class LocalLogs {
       logger: silentLogger,
       signal: new AbortController().signal,
     };
-    return new LogServer({ ...host, troubles: new Troubles(silentLogger) } as LogHost, {
-      ...systemClock,
-      wallMillis: () => this.now,
-    });
+    return new LogServer({ ...host, troubles: new Troubles(silentLogger) } as LogHost);
   }
 
   apply(command: Uint8Array, body?: Uint8Array): Uint8Array {

@@ -65,7 +65,7 @@ class Driven {
       metrics: new WorkerMetrics(this.clock),
       clock: this.clock,
       random: Math.random,
-      loggedClock: new LoggedClock(this.clock, silentLogger),
+      loggedClock: new LoggedClock(this.clock),
       log: silentLogger,
       links: linksThrough((send) => this.#sent.push(send)),
       failed: (error) => assert.fail(String(error)),

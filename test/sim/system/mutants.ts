@@ -1,6 +1,7 @@
 /** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
@@ -28,6 +29,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ZONE_MUTANTS,
   ...EPOCH_MUTANTS,
   ...RESTART_MUTANTS,
+  ...CLOCK_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',
     scenario: 'deploys',

@@ -82,6 +82,7 @@ export async function reusedAddress(world: World): Promise<void> {
   if (random.chance(0.3)) await dropLog(stage);
   for (const position of [0, 1]) {
     await snapshot(stage);
+    await witness.demandWrites(5, PROGRESS);
     // New workers have no old entries in memory, so the blank scribe must get them from its peers.
     for (const worker of cluster.workers) cluster.kill(worker);
     cluster.startAll();
@@ -127,6 +128,12 @@ export const RESTART_MUTANTS: readonly SystemMutant[] = [
     scenario: 'reusedAddress',
     caughtBy: 'dials-in-vain',
     seed: 1,
-    patches: [{ file: 'core/quorum.js', find: 'address !== own?.address', replace: 'address !== null' }],
+    patches: [
+      {
+        file: 'core/quorum.js',
+        find: 'address !== own?.address',
+        replace: 'members.some((it) => it !== own && it.address === address)',
+      },
+    ],
   },
 ];

@@ -4,6 +4,7 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { agedSnapshot, clocks, loneClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
@@ -465,6 +466,9 @@ export const SCENARIOS = {
   lateSkip,
   missedSwap,
   reusedAddress,
+  clocks,
+  loneClock,
+  agedSnapshot,
   rot,
   lostObjects,
   feed,

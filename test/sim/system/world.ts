@@ -11,6 +11,7 @@ import { Files } from './edges/files.ts';
 import { Network } from './edges/network.ts';
 import { Bucket } from './edges/store.ts';
 
+const WALL_MILLIS_AT_START = Date.UTC(2030, 0);
 const MAX_MILLIS = 3_600_000;
 const MAX_EVENTS = 3_000_000;
 /** Node reports unhandled rejections only when its event loop turns. */
@@ -33,6 +34,8 @@ export class World {
   events = 0;
   /** Added to all wall clocks. */
   leaptMillis = 0;
+  /** Added to the wall clock of the processes of a name. */
+  readonly clockErrors = new Map<string, number>();
   #ticks: (() => void)[] = [];
   #end: (failure: unknown) => void = () => {};
 
@@ -40,6 +43,11 @@ export class World {
     this.random = new Random(seed);
     this.shipped = shipped;
     this.network = new Network(this.schedule, this.random.fork());
+  }
+
+  /** What a wall clock without an error says. */
+  get wallMillis(): number {
+    return WALL_MILLIS_AT_START + this.leaptMillis + Math.floor(this.schedule.now);
   }
 
   note(text: string): void {

@@ -32,7 +32,7 @@ export interface ReadQuery {
 
 /** What `read` and `follow` yield. */
 export interface LogRecord extends RecordPlace {
-  /** The leader's clock when it was appended, in milliseconds since 1970. It never decreases. */
+  /** The log's time when it was appended, in milliseconds since 1970. It never decreases. */
   readonly timestampMillis: number;
   /** View of a buffer of a mebibyte and more. Copy the bytes if you keep them for long. */
   readonly bytes: Uint8Array;

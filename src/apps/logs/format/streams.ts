@@ -157,7 +157,7 @@ const DESCRIBED = withKnownExpiry(
     epochs: EPOCHS,
     firstIndex: u64,
     nextIndex: u64,
-    /** When it expires unless it is renewed, on the leader's clock; 0: never, or not before a hold is released. */
+    /** When it expires unless it is renewed, on the log's clock; 0: never, or not before a hold is released. */
     deadlineMillis: u64,
     /** The nearest first. */
     ancestors: list(u8, ANCESTOR),

@@ -3,14 +3,12 @@
 import {
   type BodyPolicy,
   type Caller,
-  type Clock,
   type PackCatalog,
   ScriptoriumError,
   type Service,
   type ServiceFactory,
   type ServiceMetric,
   type ServiceStatus,
-  systemClock,
 } from '../../../service.ts';
 import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
@@ -58,7 +56,7 @@ export class LogServer implements Service {
   #isSweepPlanned = false;
   #isHeld = false;
 
-  constructor(host: LogHost, clock: Clock = systemClock) {
+  constructor(host: LogHost) {
     this.#host = host;
     this.bodies = {
       packBytes: bodyPackBytesOf(host.packing),
@@ -73,7 +71,7 @@ export class LogServer implements Service {
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);
     this.#evictor = new Evictor(host);
-    this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
+    this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
       host.readApplied,
       [groupSummary(host.readApplied), () => storageFigures(host)],

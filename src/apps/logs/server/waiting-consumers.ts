@@ -3,7 +3,7 @@
  * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
  * consumer that has gone must not use up a delivery.
  */
-import type { Caller, Clock } from '../../../service.ts';
+import { type Caller, type Clock, systemClock } from '../../../service.ts';
 import { OFFER, OFFER_QUERY, type Offer, type OfferQuery } from '../format/groups.ts';
 import type { LogHost } from './host.ts';
 import { MAX_WAITERS, type Waiters } from './waiters.ts';
@@ -12,7 +12,7 @@ const LONGEST_TIMER_MILLIS = 60_000;
 /** If those who were woken take nothing for so long, they are thought to have gone. */
 const TAKE_MILLIS = 250;
 
-type Clocks = Pick<Clock, 'now' | 'wallMillis' | 'setTimer'>;
+type Clocks = Pick<Clock, 'now' | 'setTimer'> & Pick<LogHost, 'loggedMillis'>;
 
 type Outcome = { readonly offer: Offer | null } | { readonly error: unknown };
 
@@ -29,15 +29,15 @@ export class WaitingConsumers {
   readonly #queues = new Map<string, Map<number, Queue>>();
   #lastTicket = 0;
 
-  constructor(host: LogHost, waiters: Waiters, clock: Clocks) {
+  constructor(host: LogHost, waiters: Waiters) {
     this.#host = host;
     this.#waiters = waiters;
-    this.#clock = clock;
+    this.#clock = { ...systemClock, loggedMillis: host.loggedMillis };
   }
 
   /** Resolves with an encoded `Offer`, which offers nothing if the time is up. */
   async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
-    const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.wallMillis() });
+    const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.loggedMillis() });
     const answer = await this.#host.read(question, caller.timeoutMillis);
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
@@ -120,7 +120,7 @@ class Queue {
     this.#isOutdated = this.#isChecking;
     if (this.#isChecking) return;
     this.#isChecking = true;
-    this.#ask(this.#clock.wallMillis())
+    this.#ask(this.#clock.loggedMillis())
       .then((offer) => (offer?.trimmed === 0 && !offer.isOver ? this.#share(offer) : this.#wakeAll({ offer })))
       .catch((error: unknown) => this.#wakeAll({ error }))
       .finally(() => {
@@ -157,7 +157,7 @@ class Queue {
       if (this.#overbooking === 1) exhausted = [];
     }
     if (wasIdle) this.#promisedUntil = now + TAKE_MILLIS;
-    const untilDue = offer.dueMillis === 0 ? LONGEST_TIMER_MILLIS : offer.dueMillis - this.#clock.wallMillis();
+    const untilDue = offer.dueMillis === 0 ? LONGEST_TIMER_MILLIS : offer.dueMillis - this.#clock.loggedMillis();
     const untilGivenUp = this.#promised === 0 ? LONGEST_TIMER_MILLIS : this.#promisedUntil - now;
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.setTimer(Math.max(1, Math.min(untilDue, untilGivenUp)), () => this.check());

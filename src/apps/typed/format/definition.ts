@@ -15,7 +15,7 @@ export interface TimerOptions {
 
 /** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
 export interface CommandContext<Timers extends Handlers = Handlers> {
-  /** The leader's clock for this log entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
+  /** The log's time at this entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
   readonly now: number;
   /** The index of this log entry. Calls that have travelled together share it. */
   readonly index: number;

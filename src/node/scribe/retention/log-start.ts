@@ -33,7 +33,7 @@ export interface LogStartParts {
   readonly metrics: ScribeMetrics;
   readonly holds: Holds;
   readonly archive: Unarchived;
-  readonly clock: Pick<Clock, 'wallMillis'>;
+  readonly clock: Pick<Clock, 'now'>;
   blobs(): BlobStore;
 }
 
@@ -93,6 +93,8 @@ export class LogStart {
   readonly #segmentBytes: number;
   /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
   #told: ProvenSnapshot | null = null;
+  /** When this process has first seen each snapshot proven. By the time of day, one wrong clock would drop history. */
+  #knownSince = new Map<ProvenSnapshot['id'], number>();
   #isJournalBehind = false;
   #durableTicket = 0;
   #isKeeping = false;
@@ -139,7 +141,7 @@ export class LogStart {
       void this.#parts.metrics.measureSpace();
     }
     const hasGrown = position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes;
-    const isDue = hasGrown && Math.abs(this.#parts.clock.wallMillis() - this.#plannedMillis) >= PLAN_MILLIS;
+    const isDue = hasGrown && this.#parts.clock.now() - this.#plannedMillis >= PLAN_MILLIS;
     if (this.#isJournalBehind || isDue) this.moveUp();
   }
 
@@ -148,7 +150,7 @@ export class LogStart {
     const { log, store, driver } = this.#parts;
     if (driver.stopped) return;
     this.#plannedAt = log.sizes.position;
-    this.#plannedMillis = this.#parts.clock.wallMillis();
+    this.#plannedMillis = this.#parts.clock.now();
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
@@ -241,8 +243,10 @@ export class LogStart {
     const { journal, log, store, driver, holds, archive, clock } = this.#parts;
     const sublog = journal.sublog(CLUSTER_SUBLOG);
     const logStart = sublog.logStart.index;
+    const now = clock.now();
+    this.#knownSince = new Map(store.proven.map(({ id }) => [id, this.#knownSince.get(id) ?? now]));
     const snapshots = store.proven.map((proven): Kept => {
-      const { snapshot, retention, provenMillis } = proven;
+      const { snapshot, retention } = proven;
       const { index } = snapshot.id;
       return {
         proven,
@@ -250,7 +254,7 @@ export class LogStart {
         bytes: snapshot.bytes,
         isWhole: proven.isWhole && (index <= logStart || driver.core.takes(snapshot)),
         retention,
-        ageMillis: Math.max(0, clock.wallMillis() - provenMillis),
+        ageMillis: now - this.#knownSince.get(proven.id)!,
         logBytes: log.sizes.after(index),
         isReached: reaches(sublog, snapshot.id),
       };

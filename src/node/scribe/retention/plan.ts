@@ -18,7 +18,7 @@ export interface KeptSnapshot {
   readonly bytes: number;
   readonly isWhole: boolean;
   readonly retention: Retention;
-  /** Time since it was proven. */
+  /** Time since it was proven, or since the scribe has started. */
   readonly ageMillis: number;
   /** Size of the log after it. */
   readonly logBytes: number;

@@ -5,7 +5,6 @@ import type { World } from '../world.ts';
 import type { Copy, Modules } from './code.ts';
 import { modulesFor } from './modules.ts';
 
-const WALL_MILLIS_AT_START = Date.UTC(2030, 0);
 /** A turn of the event loop takes time, so that a loop of turns cannot stop the clock. */
 const TURN_MILLIS = 0.01;
 
@@ -58,7 +57,7 @@ export class Process {
       clearInterval: clear,
       clearImmediate: clear,
       simulatedRandom: () => this.random.next(),
-      simulatedNow: () => WALL_MILLIS_AT_START + world.leaptMillis + Math.floor(world.schedule.now),
+      simulatedNow: () => world.wallMillis + (world.clockErrors.get(name) ?? 0),
     });
   }
 

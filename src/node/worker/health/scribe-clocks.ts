@@ -1,0 +1,77 @@
+/** Sets the log's clock by what the scribes tell of theirs, and reports when the two are apart. */
+import type { Clock } from '../../../base/clock.ts';
+import { formatSpan } from '../../../base/format.ts';
+import { type LoggedClock, MAX_DELAY_MILLIS } from '../../../base/logged-clock.ts';
+import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
+import type { WorkerEffects } from '../../../core/effects.ts';
+import { type PeerKey, scribeKey } from '../../../core/messages.ts';
+import { timeBoundsOf } from '../../../core/quorum.ts';
+import type { DriverObserver, WorkerDriver } from '../driver.ts';
+
+const WRONG_LOG_TIME: TroubleKind = {
+  code: 'wrong-log-time',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'timers and expiry come at wrong times, and a restore to a time of day ends at another moment',
+  remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
+};
+
+export class ScribeClocks implements DriverObserver {
+  readonly #clock: Clock;
+  readonly #logged: LoggedClock;
+  readonly #troubles: Troubles;
+  /** For each linked scribe, its time of day less `Clock.now`. */
+  readonly #offsets = new Map<PeerKey, number>();
+  #core: WorkerDriver['core'] | null = null;
+
+  constructor(clock: Clock, logged: LoggedClock, troubles: Troubles) {
+    this.#clock = clock;
+    this.#logged = logged;
+    this.#troubles = troubles;
+  }
+
+  /** Until now it was not known which scribes vote. */
+  follow(driver: WorkerDriver): void {
+    if (this.#logged.isOverridden) return;
+    this.#core = driver.core;
+    driver.observe(this);
+    this.#decide();
+  }
+
+  heard(from: PeerKey, wallMillis: number): void {
+    this.#offsets.set(from, wallMillis - this.#clock.now());
+    this.#decide();
+  }
+
+  /** The scribe may have been stopped to have its clock set. */
+  linkDown(from: PeerKey): void {
+    this.#offsets.delete(from);
+  }
+
+  stepped({ changed }: WorkerEffects): void {
+    if (changed) this.#decide();
+  }
+
+  stopped(): void {
+    this.#core = null;
+    this.#troubles.clear(WRONG_LOG_TIME);
+  }
+
+  #decide(): void {
+    if (this.#core === null) return;
+    const [now, own] = [this.#clock.now(), this.#clock.wallMillis()];
+    const bounds = timeBoundsOf(this.#core.configuration.configuration, own, (storageUuid) => {
+      const offset = this.#offsets.get(scribeKey(storageUuid));
+      return offset === undefined ? null : now + offset;
+    });
+    this.#logged.bound(bounds);
+    const ahead = this.#logged.now() - (Number.isFinite(bounds.latest) ? bounds.latest : own);
+    if (this.#core.role !== 'leader' || Math.abs(ahead) <= MAX_DELAY_MILLIS) this.#troubles.clear(WRONG_LOG_TIME);
+    else this.#troubles.report(WRONG_LOG_TIME, describe(ahead));
+  }
+}
+
+const describe = (aheadMillis: number): string =>
+  aheadMillis > 0
+    ? `the log's time is ${formatSpan(aheadMillis)} ahead of the clocks`
+    : `the log's time may be ${formatSpan(-aheadMillis)} behind: too few clocks agree to decide that`;

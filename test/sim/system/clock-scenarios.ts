@@ -1,0 +1,213 @@
+/** P34: clocks are set wrong, one by one and all together. The log's time is judged by the timestamps of records, and by what expires. */
+import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
+import { demand } from '../violation.ts';
+import { Cluster, type Server } from './cluster.ts';
+import type { SystemMutant } from './mutants.ts';
+import { begin, snapshot } from './stage.ts';
+import type { World } from './world.ts';
+
+const WEEKS = 21 * DAY_MILLIS;
+/** A step of a clock is known to the workers after this time. */
+const NOTICE_MILLIS = 400;
+
+/** A quiet cluster with a named log that keeps its records for a week. */
+async function startTimed(world: World, scribes: number) {
+  const image = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
+  const cluster = new Cluster(world, image, 2, scribes);
+  const { NAMED_LOGS, NamedLogs } = cluster.operator.load('logs.js');
+  cluster.workerOptions = { machine: NAMED_LOGS };
+  await cluster.format();
+  cluster.startAll();
+  await world.sleep(1000);
+  const log = new NamedLogs(await cluster.connect(cluster.operator)).log('orders');
+  await log.setRetention({ maxAgeMillis: 7 * DAY_MILLIS });
+
+  const stamp = async (): Promise<number> => {
+    await log.append(Buffer.of(1));
+    let last = 0;
+    for await (const { timestampMillis } of log.read()) last = timestampMillis;
+    return last;
+  };
+  const demandRightTime = async (invariant: string): Promise<void> => {
+    await world.sleep(NOTICE_MILLIS);
+    const [before, stamped, after] = [world.wallMillis, await stamp(), world.wallMillis];
+    demand(before - 100 <= stamped && stamped <= after + 100, invariant, () => `it is off by ${stamped - after} ms`);
+  };
+  const demandFinding = async (isDue: boolean): Promise<void> => {
+    const isRight = async () => (await cluster.findings()).includes('wrong-log-time') === isDue;
+    demand(await world.until(3000, isRight, 1000), 'wrong-findings', () => `${world.trace.at(-1)}`);
+  };
+  /** All other clocks are right. */
+  const setWrong = async (servers: readonly Server<unknown>[], millis = 0): Promise<void> => {
+    world.clockErrors.clear();
+    await world.sleep(NOTICE_MILLIS);
+    for (const { name } of servers) world.clockErrors.set(name, millis);
+    world.note(`fault: the clocks of [${servers.map(({ name }) => name)}] are off by ${millis} ms`);
+  };
+  /** The next leader has seen no entry being made. */
+  const replaceWorkers = (): void => {
+    for (const worker of cluster.workers) cluster.kill(worker);
+    for (const worker of cluster.workers) cluster.startWorker(worker);
+  };
+  await demandRightTime('log-time-behind');
+  return { cluster, log, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers };
+}
+
+export async function clocks(world: World): Promise<void> {
+  const random = world.random.fork();
+  const timed = await startTimed(world, random.pick([3, 3, 5]));
+  const { cluster, log, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers } = timed;
+  const { scribes, workers } = cluster;
+  // The workers share the host of a scribe.
+  for (const error of [WEEKS, -WEEKS]) {
+    await setWrong([random.pick(scribes), ...workers], error);
+    await demandRightTime('one-clock-decides');
+    replaceWorkers();
+    await demandRightTime('one-clock-decides');
+  }
+  await demandFinding(false);
+
+  // Only a bare majority is left, and one of its clocks goes wrong.
+  await setWrong([]);
+  for (const scribe of scribes.slice((scribes.length + 1) / 2)) cluster.kill(scribe);
+  world.leaptMillis += 600_000;
+  await demandRightTime('log-time-behind');
+  for (const error of [-WEEKS, WEEKS]) {
+    await setWrong([scribes[0]!, ...workers], error);
+    await world.sleep(2000);
+    await demandRightTime('one-clock-decides');
+  }
+  replaceWorkers();
+  demand((await stamp()) <= world.wallMillis, 'one-clock-decides', () => 'a new leader breaks the tie');
+  await demandFinding(true);
+  cluster.startAll();
+  await demandFinding(false);
+  await demandRightTime('log-time-behind');
+  demand((await log.status()).firstIndex === 1, 'record-lost', () => 'it has expired early');
+
+  // The whole cluster has been off for weeks. A leader knows that at its first entry.
+  await setWrong([]);
+  for (const server of [...scribes, ...workers]) cluster.kill(server);
+  world.leaptMillis += WEEKS;
+  cluster.startAll();
+  await demandRightTime('log-time-behind');
+  const isExpired = await world.until(15_000, async () => (await log.status()).firstIndex > 1);
+  demand(isExpired, 'retention-not-kept', () => 'all clocks say that the time is up');
+
+  // All clocks are set back. Time goes on, but slower, until they have caught up.
+  const before = await stamp();
+  world.leaptMillis -= 10_800;
+  await demandFinding(true);
+  await world.sleep(10_000);
+  const passed = (await stamp()) - before;
+  demand(passed >= 9000, 'log-time-stands', () => `${passed} ms have passed`);
+  await demandFinding(false);
+}
+
+/** With a single scribe, it takes its clock and the leader's. */
+export async function loneClock(world: World): Promise<void> {
+  const { cluster, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers } = await startTimed(world, 1);
+  for (const servers of [cluster.scribes, cluster.workers]) {
+    await setWrong(servers, -WEEKS);
+    await demandRightTime('one-clock-decides');
+    await setWrong(servers, WEEKS);
+    await demandRightTime('one-clock-decides');
+    replaceWorkers();
+    await demandRightTime('one-clock-decides');
+    await demandFinding(true);
+  }
+  await setWrong([]);
+  await stamp();
+  world.leaptMillis += 600_000;
+  await demandRightTime('log-time-behind');
+  await demandFinding(false);
+}
+
+/** A snapshot is taken by a worker whose clock is behind, and a scribe's is ahead. The log before it stays for its time. */
+export async function agedSnapshot(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 0 }, 1);
+  const { cluster, witness } = stage;
+  await witness.rest();
+  cluster.workerOptions = { retainLogMillis: 10_000 };
+  cluster.kill(cluster.workers[0]!);
+  world.clockErrors.set('w1', -WEEKS).set('s1', WEEKS);
+  cluster.startAll();
+  await world.until(10_000, () => snapshot(stage));
+  const dropped = () => cluster.scribes.filter(({ node }) => node!.status().logStart.index > 0).map(({ name }) => name);
+  await world.sleep(5000);
+  demand(dropped().length === 0, 'one-clock-decides', () => `${dropped()} have dropped their log`);
+  demand(await world.until(30_000, () => dropped().length >= 2), 'log-unbounded', () => `only ${dropped()} have`);
+  await witness.judge();
+}
+
+export const CLOCK_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: "the leader's clock decides",
+    scenario: 'clocks',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [{ file: 'base/logged-clock.js', find: 'takesOwn ? own : agreed', replace: 'own' }],
+  },
+  {
+    name: 'the scribe that is furthest ahead decides',
+    scenario: 'clocks',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [{ file: 'core/quorum.js', find: 'times.at(-needed)', replace: 'times.at(-1)' }],
+  },
+  {
+    name: 'the scribe that is furthest behind counts as right',
+    scenario: 'clocks',
+    caughtBy: 'wrong-findings',
+    seed: 1,
+    patches: [{ file: 'core/quorum.js', find: 'times.at(needed - 1)', replace: 'times.at(0)' }],
+  },
+  {
+    name: 'a single scribe decides alone',
+    scenario: 'loneClock',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [{ file: 'core/quorum.js', find: 'clocks.push(ownMillis)', replace: 'void 0' }],
+  },
+  {
+    name: 'a scribe votes before it has told its time',
+    scenario: 'clocks',
+    caughtBy: 'log-time-behind',
+    seed: 1,
+    patches: [{ file: 'node/scribe/node.js', find: 'timeSignal?.tell(from)', replace: 'void 0' }],
+  },
+  {
+    name: 'a scribe does not notice that its clock was set',
+    scenario: 'clocks',
+    caughtBy: 'log-time-behind',
+    seed: 1,
+    patches: [{ file: 'node/scribe/time-signal.js', find: '< STEP_MILLIS', replace: '< Infinity' }],
+  },
+  {
+    name: 'a log that is ahead stands still',
+    scenario: 'clocks',
+    caughtBy: 'log-time-stands',
+    seed: 1,
+    patches: [{ file: 'base/logged-clock.js', find: '(1 - SLEW)', replace: '0' }],
+  },
+  {
+    name: 'a log that is ahead stays so',
+    scenario: 'clocks',
+    caughtBy: 'wrong-findings',
+    seed: 1,
+    patches: [{ file: 'base/logged-clock.js', find: '(1 - SLEW)', replace: '1' }],
+  },
+  {
+    name: "a snapshot's age is the difference of two clocks",
+    scenario: 'agedSnapshot',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/scribe/retention/log-start.js',
+        find: 'now - this.#knownSince.get(proven.id)',
+        replace: 'Date.now() - proven.provenMillis',
+      },
+    ],
+  },
+];
