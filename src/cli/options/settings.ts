@@ -1,6 +1,6 @@
 /** Finds the value of each option. Tried in this order: flag, environment variable, settings file, default. */
 
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { parse, TomlError } from 'smol-toml';
 import { nearest } from '../../base/options.ts';
 import { badOption, type Options, parseOption, type Settings } from './options.ts';
@@ -40,6 +40,13 @@ function readToml(path: string): Record<string, unknown> {
       throw badOption(`${path}:${error.line}:${error.column}: ${error.message.split('\n')[0]}`);
     throw badOption(`cannot read the settings file ${path}: ${error instanceof Error ? error.message : error}`);
   }
+}
+
+/** One text in the settings file of another command, if both are there. A value of another type is for that command to refuse. */
+export function textInFile(path: string, command: string, key: string): string | undefined {
+  const table = existsSync(path) ? readToml(path)[command] : undefined;
+  const value = isTable(table) ? table[key] : undefined;
+  return typeof value === 'string' ? value : undefined;
 }
 
 /** Reads the settings file: TOML with one table per command. Unknown names are errors, to reveal misspelt ones. */

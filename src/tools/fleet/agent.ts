@@ -24,10 +24,14 @@ export interface Questions {
   health(question: { readonly workers: readonly string[]; readonly waitMillis: number }): Promise<string | null>;
   /** Says what data of a user the cluster holds; null if none. */
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
-  /** Why a new cluster must not begin empty beside the archive in the workers' settings; null if it may. */
-  emptyStart(question: { readonly confirmed: readonly string[] }): Promise<string | null>;
+  /** Why a new cluster must not begin empty beside this archive; null if it may. */
+  emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
   /** Makes a first scribe from an archive, and prints lines that begin with `progress`. */
-  restore(question: { readonly url: string; readonly home: Home }): Promise<Restored>;
+  restore(question: {
+    readonly url: string;
+    readonly keyFile: string | undefined;
+    readonly home: Home;
+  }): Promise<Restored>;
 }
 
 export async function ask<Name extends keyof Questions>(

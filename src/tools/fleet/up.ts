@@ -45,6 +45,8 @@ export interface UpOptions {
   readonly port: number | undefined;
   readonly addresses: readonly string[];
   readonly sshConfiguration: string | undefined;
+  /** What the workers' settings say of their archive. The paths are those on the hosts. */
+  readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
   /** The archive to restore, as the hosts reach it. */
   readonly from: string | undefined;
   /** The clusters in the workers' archive beside which a new one may begin empty. */
@@ -223,9 +225,10 @@ async function certifyAll(fleet: Fleet): Promise<void> {
   for (const known of await certificatesBelow(home, authority)) if (await isDue(known)) await renew(authority, known);
 }
 
-async function formatScribes({ fleet, facts, progress }: Work, confirmed: readonly string[]): Promise<void> {
+async function formatScribes({ fleet, facts, progress }: Work, options: UpOptions): Promise<void> {
+  const { url } = options.archive;
   await onEach(fleet.hosts.slice(0, 1), async (host) => {
-    const why = await ask(host, 'emptyStart', { confirmed });
+    const why = url === undefined ? null : await ask(host, 'emptyStart', { url, confirmed: options.startEmptyBeside });
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', why);
   });
   await onEach(fleet.hosts, async (host) => {
@@ -239,7 +242,11 @@ async function formatScribes({ fleet, facts, progress }: Work, confirmed: readon
 }
 
 /** The first host decides where the old log ends, and the others learn that from the cluster file. */
-async function restoreScribes({ fleet, facts, progress }: Work, url: string): Promise<void> {
+async function restoreScribes(
+  { fleet, facts, progress }: Work,
+  url: string,
+  keyFile: string | undefined,
+): Promise<void> {
   if (fleet.hosts.some((host) => facts.get(host)!.hasJournal))
     throw new ScriptoriumError('NOT_EMPTY', 'a restore that was interrupted cannot be continued: run `fleet up` anew');
   const restoreOn = async (host: Host) => {
@@ -250,7 +257,7 @@ async function restoreScribes({ fleet, facts, progress }: Work, url: string): Pr
     const { cluster, reached, warnings } = await ask(
       host,
       'restore',
-      { url, home: { scribeId, directory } },
+      { url, keyFile, home: { scribeId, directory } },
       { onLine },
     );
     for (const warning of warnings) progress(host, `warning: ${warning}`);
@@ -265,14 +272,14 @@ async function restoreScribes({ fleet, facts, progress }: Work, url: string): Pr
 }
 
 /** All that comes before the first start. Nothing of value is on the hosts yet, so a failure removes everything. */
-async function prepare(work: Work, confirmed: readonly string[]): Promise<void> {
+async function prepare(work: Work, options: UpOptions): Promise<void> {
   const { fleet, progress } = work;
   try {
     await onEach(fleet.hosts, (host) => install(work, host));
     if (!existsSync(fleet.clusterFile)) await makeClusterFile(work);
     await certifyAll(fleet);
     const { from } = fleet.file;
-    await (from === undefined ? formatScribes(work, confirmed) : restoreScribes(work, from));
+    await (from === undefined ? formatScribes(work, options) : restoreScribes(work, from, options.archive.keyFile));
   } catch (error) {
     const outcome = await removeFleet(fleet, progress).then(
       () => 'No server was started, and nothing is left on the hosts',
@@ -344,7 +351,7 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
     makeDirectory(home);
     await createFleetFile(home, fleet.file);
   }
-  await (isFormed ? refresh(work, replace) : prepare(work, options.startEmptyBeside));
+  await (isFormed ? refresh(work, replace) : prepare(work, options));
   try {
     await onEach(fleet.hosts, (host) => startServers(work, host));
     for (const host of replaced) await onEach([host], () => replaceScribe(work, host));

@@ -12,6 +12,7 @@ import { type Command, defineCommand, EXIT, type ParentCommand } from '../../com
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
+import { textInFile } from '../../options/settings.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
 import { archiveSource, startEmptyBeside } from '../../services/archive/options.ts';
 
@@ -67,6 +68,7 @@ const up = defineCommand({
     if (new Set(ssh).size < ssh.length) throw badOption('--ssh names a host twice');
     if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh names more than ${MAX_SCRIBES} hosts`);
     if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir needs an absolute path on the hosts');
+    const ofWorkers = (key: string) => textInFile(resolve(outDir, 'settings.toml'), 'worker', key);
     const fleet = await fleetUp({
       home: outDir,
       hosts: ssh,
@@ -74,6 +76,7 @@ const up = defineCommand({
       port,
       addresses,
       sshConfiguration: sshConfig === undefined ? undefined : resolve(sshConfig),
+      archive: { url: ofWorkers('archive'), keyFile: ofWorkers('archive-key') },
       from,
       startEmptyBeside: confirmed,
       replace,
