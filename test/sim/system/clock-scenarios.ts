@@ -3,7 +3,7 @@ import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { demand } from '../violation.ts';
 import { Cluster, type Server } from './cluster.ts';
 import type { SystemMutant } from './mutants.ts';
-import { begin, snapshot } from './stage.ts';
+import { begin, exportSnapshot, restoreExport, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
 const WEEKS = 21 * DAY_MILLIS;
@@ -140,7 +140,33 @@ export async function agedSnapshot(world: World): Promise<void> {
   await witness.judge();
 }
 
+/** An operator whose clock is ahead restores a backup. */
+export async function restorersClock(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 0 }, 1);
+  const { cluster, witness } = stage;
+  await witness.rest();
+  await snapshot(stage);
+  await exportSnapshot(stage);
+  world.clockErrors.set(cluster.operator.name, WEEKS);
+  await restoreExport(stage);
+  await witness.judge();
+  demand(!(await cluster.findings()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
+}
+
 export const CLOCK_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: "a restore stamps its entries by the operator's clock",
+    scenario: 'restorersClock',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [
+      {
+        file: 'ops/operator/archive/restore.js',
+        find: 'timestampMillis: lastMillis',
+        replace: 'timestampMillis: cluster.createdMillis',
+      },
+    ],
+  },
   {
     name: "the leader's clock decides",
     scenario: 'clocks',

@@ -53,7 +53,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'a state machine that has stopped is not built anew when the entry is skipped',
     scenario: 'poison',
-    caughtBy: 'stopped-after-skip',
+    caughtBy: 'apply-order',
     seed: 1,
     patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'poison.stuckAt === index ||', replace: '' }],
   },

@@ -82,10 +82,8 @@ export async function reusedAddress(world: World): Promise<void> {
   if (random.chance(0.3)) await dropLog(stage);
   for (const position of [0, 1]) {
     await snapshot(stage);
-    await witness.demandWrites(5, PROGRESS);
-    // New workers have no old entries in memory, so the blank scribe must get them from its peers.
-    for (const worker of cluster.workers) cluster.kill(worker);
-    cluster.startAll();
+    // The leader forgets what all scribes have, so the blank one must get that from its peers.
+    await witness.demandWrites(10, PROGRESS);
     await replaceScribe(stage, position, () => witness.demandWrites(5, PROGRESS), position === 0);
     const inVain = () =>
       cluster.scribes.flatMap(({ node }) => node!.status().links.wanted.filter(({ state }) => state === 'waiting'));

@@ -368,7 +368,8 @@ function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis:
   const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
   let firstIndex = id.index + 1;
-  const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: Math.max(cluster.createdMillis, lastMillis) });
+  // It is for the new scribes to move the log's time: this machine's clock may be wrong.
+  const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: lastMillis });
   const own = { ...(archive && { archive }), ...(coldThrough && { coldThrough }) };
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);

@@ -376,7 +376,7 @@ async function appendOpening({ history, plan, file, target, own, coldThrough }: 
   const place = {
     term: nextTerm(plan),
     firstIndex: last.index + 1,
-    timestampMillis: Math.max(file.createdMillis, millis),
+    timestampMillis: millis, // this machine's clock alone must not move the log's time
   };
   const configuration = {
     scribes: file.scribes,
