@@ -9,6 +9,7 @@ import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
+import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
@@ -457,6 +458,7 @@ async function members(world: World): Promise<void> {
 }
 
 export const SCENARIOS = {
+  healthy,
   crashes,
   lossy,
   deploys,

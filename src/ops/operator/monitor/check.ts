@@ -1,9 +1,11 @@
 /** Looks at a running cluster, and says what is wrong with it. */
+
 import { pause } from '../../../base/clock.ts';
 import { ANYBODY, measureDisk } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import type { DiskTimes } from '../../../net/status/status.ts';
+import { servicesOf } from '../../../net/status/services.ts';
+import type { DiskTimes, WorkerStatus } from '../../../net/status/status.ts';
 import { unmeasuredDisks } from '../health/disks.ts';
 import { type Facts, foundAt } from '../health/facts.ts';
 import type { Finding } from '../health/findings.ts';
@@ -50,6 +52,12 @@ export function lastingOf(polls: readonly (readonly Finding[])[]): readonly Find
   return isSettled ? last.filter(isIn(earlier.flat())) : null;
 }
 
+/** A service lists all that it looks for. Whoever searches a verdict for a code must meet it only if it was found. */
+const withoutPossibleFindings = (worker: WorkerStatus): WorkerStatus => ({
+  ...worker,
+  services: Object.fromEntries(servicesOf(worker).map(([name, { findings: _, ...rest }]) => [name, rest])),
+});
+
 /** Polls at least twice, and reports what has lasted. */
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
@@ -61,7 +69,8 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
   const polls: (readonly Finding[])[] = [];
   for (let { workers } = contacts; ; await pause(BETWEEN_POLLS_MILLIS)) {
     const facts = await poll(workers);
-    const { cluster, diskTimes } = facts;
+    const { diskTimes } = facts;
+    const cluster = { ...facts.cluster, workers: facts.cluster.workers.map(withoutPossibleFindings) };
     polls.push(judge(facts));
     const findings = lastingOf(polls);
     if (findings !== null)

@@ -1,0 +1,29 @@
+/** Nothing fails, so nothing may be reported: an operator who is warned for nothing stops listening. */
+import { demand } from '../violation.ts';
+import { ARCHIVE, start } from './archive-scenarios.ts';
+import { LogWitness } from './log-witness.ts';
+import { PROGRESS } from './stage.ts';
+import type { World } from './world.ts';
+
+const KIBIBYTE = 1024;
+
+export async function healthy(world: World): Promise<void> {
+  const { cluster, random } = await start(
+    world,
+    (it) => {
+      const options = { packing: { packBytes: 64 * KIBIBYTE, packMillis: 500 } };
+      it.workerOptions = { archive: ARCHIVE, machine: { ...it.operator.load('logs.js').NAMED_LOGS, options } };
+    },
+    2,
+  );
+  const witness = new LogWitness(cluster, random.chance(0.5));
+  await witness.write();
+  await witness.demandWrites(300 * KIBIBYTE, PROGRESS);
+  await cluster.workers[0]!.node!.takeSnapshot({ compact: true });
+  await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
+  await witness.rest();
+  await world.sleep(15_000);
+  // Each trouble is logged when it begins, so this sees those too that have ended.
+  const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.findings())];
+  demand(alarms.length === 0, 'false-alarm', () => alarms.join('\n'));
+}
