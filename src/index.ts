@@ -73,7 +73,7 @@ export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
-export type { ArchiveProgress, ArchiveStatus } from './ops/archive/service/status.ts';
+export type { ArchiveProgress, ArchiveStatus, ScrubFigures } from './ops/archive/service/status.ts';
 export {
   type CommittedCommand,
   type CommittedOptions,

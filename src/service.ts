@@ -36,6 +36,8 @@ export type {
   BodyPolicy,
   Caller,
   ColdTier,
+  LivePacks,
+  PackHolder,
   Service,
   ServiceFactory,
   StoredHistory,

@@ -26,7 +26,7 @@ export type MembershipChange =
   | {
       readonly kind: 'archive';
       readonly archive: ArchiveSetting | null;
-      /** @internal Only the leader gives it: in place of a change, `archive` is said to have the packs up to this id. */
+      /** @internal Only the leader gives it: in place of a change, the new `Configuration.coldThrough`. */
       readonly coldThrough?: number;
     };
 
@@ -131,9 +131,10 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 /** It goes on during a change of the voters, which may take hours, or the disks would fill meanwhile. */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster has another archive now');
-  if (!configuration.archive?.tiering) return refused('tiering is off');
-  if (coldThrough <= (configuration.coldThrough ?? 0)) return { kind: 'same' };
-  return { kind: 'append', configuration: { ...configuration, coldThrough } };
+  const { coldThrough: before = 0, ...rest } = configuration;
+  if (coldThrough > before && !configuration.archive?.tiering) return refused('tiering is off');
+  if (coldThrough === before) return { kind: 'same' };
+  return { kind: 'append', configuration: { ...rest, ...(coldThrough > 0 && { coldThrough }) } };
 }
 
 /** True for a change that is complete with its one entry, even while the voters are being changed. */

@@ -152,7 +152,10 @@ export interface Configuration extends Voters {
   readonly target?: Voters;
   /** Where the cluster archives its log; absent if it does not. */
   readonly archive?: ArchiveSetting;
-  /** The packs of named logs up to this id are in `archive`, and the scribes need not keep them. Absent if there are none. */
+  /**
+   * The packs up to this id are cold: their copies in `archive` were read back and compared while every worker could read it, so
+   * a scribe may lack them. Absent if there are none.
+   */
   readonly coldThrough?: number;
   /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 19 reads. */
   readonly hadArchive?: true;

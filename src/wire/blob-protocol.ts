@@ -22,7 +22,7 @@ import { ARCHIVE_URL } from './configuration.ts';
 import { ENTRY_ID, HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
 import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, PROOF, type Proof } from './objects.ts';
-import { MAX_PACK_BYTES, MAX_PACKS, PACK_CATALOG } from './pack.ts';
+import { MAX_PACK_BYTES, MAX_PACKS, PACK_CATALOG, PACK_IDS } from './pack.ts';
 import type { Snapshot } from './snapshot.ts';
 import { MAC, RANGES } from './ticket.ts';
 
@@ -109,6 +109,8 @@ export const BLOB_CALLS = {
   listPacks: struct({}),
   /** The scribe deletes no pack for a minute, unless this link ends or its disk is full. */
   holdPacks: struct({}),
+  /** The archive's copies of these cold packs were proven just now. The scribe deletes its own for as long as it needs the space. */
+  releasePacks: struct({ ids: PACK_IDS }),
 };
 
 export const BLOB_ANSWERS = {

@@ -84,6 +84,7 @@ export const FRAME_TYPES = {
   noted: 95,
   packList: 97,
   archived: 98,
+  releasePacks: 119,
   askTicketKey: 99,
   ticketKey: 100,
   readRanges: 101,

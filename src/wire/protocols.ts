@@ -28,7 +28,7 @@ export const SINCE: {
   readonly errors: Since<ErrorCode>;
   readonly restoreMarks: number;
 } = {
-  frames: { time: 19, archived: 19 },
+  frames: { time: 19, archived: 19, releasePacks: 19 },
   changes: { archive: 19 },
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },

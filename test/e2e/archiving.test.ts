@@ -18,6 +18,7 @@ import { operate, succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { damage, filesOf } from '../ops/operator/archive/archived.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
 test('the log decides where the archive is, and nothing is uploaded without its key', async () => {
@@ -184,7 +185,7 @@ test('named logs, whose records are in packs, with expiry held', async () => {
   const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
   const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
     withClient(cluster, (client) => use(new NamedLogs(client).log('orders')));
-  let index = 0;
+  let [index, firstPack] = [0, ''];
   const url = await archiveOf(options, (cluster, archive) =>
     withLog(cluster, async (log) => {
       const packs = async (): Promise<number> => (await archive.list()).packs.size;
@@ -196,6 +197,9 @@ test('named logs, whose records are in packs, with expiry held', async () => {
         await operate(cluster, 'snapshot', 'take');
         await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
       }
+      rmSync(filesOf(archive, 'packs')[0]!);
+      assert.match(await operate(cluster, 'archive', 'verify', '--mend'), /the archive is whole/);
+      firstPack = filesOf(archive, 'packs')[0]!;
       index = await commitIndexOf(cluster);
       await log.delete();
     }),
@@ -215,6 +219,15 @@ test('named logs, whose records are in packs, with expiry held', async () => {
       for await (const command of committedCommands({ ...where, from: index + 1 })) assert.ok(command.index > 2 ** 31);
     }),
   );
+
+  damage(firstPack);
+  const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
+  const init = ['init', ...made, '--from', url, '--until', `${index}`];
+  const refused = await scriptorium(...init);
+  assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-packs'), refused.stderr);
+  const { code, stderr } = await scriptorium(...init, '--without-lost-packs');
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /log orders has records in lost packs, between 1 and \d+/);
 });
 
 test('the Redis engine, where a transaction that spans entries is there whole or not at all', NEEDS_REDIS, async () => {

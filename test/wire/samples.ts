@@ -273,6 +273,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     mac: Buffer.alloc(32, 0xab),
   },
   awaitPack: { kind: 'awaitPack', request: 6, pack: 42, plan: { index: 43, term: 7 } },
+  releasePacks: { kind: 'releasePacks', request: 6, ids: [7, 41] },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },

@@ -61,6 +61,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   retainPacks: OPERATORS,
   archived: OPERATORS,
   holdPacks: OPERATORS,
+  releasePacks: OPERATORS,
 };
 
 /** Who may send each message to whom (N08). */

@@ -251,9 +251,13 @@ export const listPacks = (holders: readonly BlobHolder[], enough: number): Promi
 export const newestCatalog = (lists: readonly Pick<PackList, 'catalog'>[]): PackCatalog =>
   lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
 
-/** The newest catalog of the scribes that answer soon. */
-export const catalogOnScribes = (access: Access, scribes: readonly string[]): Promise<PackCatalog> =>
-  withPeers(access, scribes, undefined, async (links) => newestCatalog((await listPacks(links, 1)).answers));
+/** The live packs of which no scribe that answers soon has a whole copy. */
+export const packsOnNoScribe = (access: Access, scribes: readonly string[]): Promise<readonly number[]> =>
+  withPeers(access, scribes, undefined, async (links) => {
+    const { answers } = await listPacks(links, links.length);
+    const whole = answers.map((list) => ({ ...list, packs: list.packs.filter(({ isWhole }) => isWhole) }));
+    return findPacks(whole, newestCatalog(answers)).lost;
+  });
 
 /** The packs on any of the lists that are not dead by `catalog`, by id; and the ids of the live ones that are on none. */
 export function findPacks(
@@ -281,13 +285,14 @@ export function findPacks(
 }
 
 /**
- * Resolves when the live packs are on a quorum of the scribes that stay, or on all that answer. Rejects with CHANGE_REFUSED if
+ * Resolves when the live packs that are not cold are on a quorum of the scribes that stay, or on all that answer. Rejects with CHANGE_REFUSED if
  * they still lack some after a few seconds. The scribe that leaves is waited for until its link fails: it may have the only copy.
  */
 export function awaitPassedOn(
   access: Access,
   leaving: string,
   staying: { readonly scribes: readonly string[]; readonly quorum: number },
+  coldThrough = 0,
 ): Promise<void> {
   return withPeers(access, [leaving, ...staying.scribes], undefined, async ([leaver, ...others]) => {
     const wholeOn = async (holders: readonly Peer[], enough: number): Promise<readonly PackList[]> => {
@@ -303,7 +308,7 @@ export function awaitPassedOn(
       const sizes = answers.map(({ packs }) => new Map(packs.map(({ id, size }) => [id, size])));
       const copiesOf = ({ id, size }: FoundPack): number => sizes.filter((held) => (held.get(id) ?? 0) >= size).length;
       const needed = Math.max(1, Math.min(staying.quorum, answers.length));
-      const short = findPacks(atRisk, catalog).found.filter((pack) => copiesOf(pack) < needed);
+      const short = findPacks(atRisk, catalog).found.filter((pack) => pack.id > coldThrough && copiesOf(pack) < needed);
       if (short.length === 0) return;
       if (systemClock.now() >= end)
         throw new ScriptoriumError(

@@ -38,8 +38,10 @@ export interface ObjectsStatus {
 export interface PacksStatus {
   readonly held: number;
   readonly bytes: number;
-  /** How many bytes of packs fit beside the log, `bytes` included. Absent until it is measured, and in older versions. */
-  readonly spaceBytes?: number | undefined;
+  /** Bytes of packs that this scribe wants to leave to the archive; 0 without tiering. Absent in older versions. */
+  readonly excessBytes?: number;
+  /** Bytes of cold packs that it would take back. Absent in older versions. */
+  readonly spareBytes?: number;
   /** Number of packs that this scribe lacks, and of those that it cannot read whole. It gets both from the other scribes. */
   readonly missing: number;
   readonly damaged: number;

@@ -53,11 +53,8 @@ const factsOfLog = (driver: ScribeDriver, journal: Journal) => ({
     return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
   },
   coldThrough: () => driver.core.peers.configuration.coldThrough ?? 0,
-  // An entry that is not committed may be replaced by one that turns the archive off.
-  committedColdThrough: () => {
-    const { id, configuration } = driver.core.configuration;
-    return id.index > reachedBy(driver.core) ? null : (configuration.coldThrough ?? 0);
-  },
+  loggedColdThrough: () => driver.core.configuration.configuration.coldThrough ?? 0,
+  hasTiering: () => driver.core.peers.configuration.archive?.tiering === true,
 });
 
 /** The last entry that is both committed and on this disk. */

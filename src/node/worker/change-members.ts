@@ -6,14 +6,13 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import { keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
 import { membersOf } from '../../core/quorum.ts';
-import type { ArchiveSetting, Configuration, ScribeMember } from '../../core/types.ts';
+import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/packs.ts';
+import { awaitPassedOn, packsOnNoScribe } from '../../net/rpc/packs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { whoIsBehind } from '../../net/status/protocols.ts';
-import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
@@ -32,7 +31,7 @@ export async function changeMembers(
     const plan = planChange(configuration, change);
     if (leaving !== undefined && plan.kind === 'append') {
       const { outgoing: _, ...goal } = plan.configuration;
-      await awaitPassedOn(access, leaving.address, storageOf(goal));
+      await awaitPassedOn(access, leaving.address, storageOf(goal), configuration.coldThrough);
     }
   }
   if ('member' in change) await checkNewEnough(change.member, driver, access);
@@ -40,24 +39,20 @@ export async function changeMembers(
   if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
   if (change.kind === 'archive' && driver.core.role === 'leader') {
     const current = () => driver.core.configuration.configuration;
-    const catalog = strands(current(), change.archive)
-      ? await catalogOnScribes(access, members.voterAddresses)
-      : NO_CATALOG;
+    const leaves = (): boolean => !keepsStore(current(), change.archive);
+    // A release that was long on its way may have reached the scribes just before its packs ceased to be cold.
+    const absent = leaves() && current().archive?.tiering ? await packsOnNoScribe(access, members.voterAddresses) : [];
     // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
-    if (strands(current(), change.archive)) refuseIfCold(current(), catalog);
+    if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
   await members.change(change);
 }
 
-const strands = (configuration: Configuration, archive: ArchiveSetting | null): boolean =>
-  configuration.coldThrough !== undefined && !keepsStore(configuration, archive);
-
-/** Any committed catalog can prove that the cold packs are all dead: what is dead stays dead. */
-function refuseIfCold({ archive, coldThrough = 0 }: Configuration, { through, live }: PackCatalog): void {
-  if (through >= coldThrough && live.every((id) => id > coldThrough)) return;
-  throw new ScriptoriumError(
+function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {
+  const first = archive?.tiering ? 'run `archive set --archive-tiering off`, and ' : '';
+  return new ScriptoriumError(
     'CHANGE_REFUSED',
-    `old records of named logs are only in the archive ${archive?.url}, so its place and key must stay; trim or delete those logs first, or make a new cluster with \`init --from ${archive?.url} --archive NEW\``,
+    `scribes have left old records of named logs to the archive ${archive?.url}, so its place and key must stay; ${first}ask again when \`status\` shows that they are back; if they do not fit, trim those logs or give the scribes larger disks`,
   );
 }
 

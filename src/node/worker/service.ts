@@ -55,7 +55,7 @@ export interface Service {
   /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
   wake?(): Promise<void>;
   /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
-  livePacks?(index: Index): Promise<PackCatalog>;
+  livePacks?(index: Index): Promise<LivePacks>;
   /**
    * For the service that has `livePacks`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
    * the scribes until the service calls `PackStore.retain` with a catalog by which their pack is dead.
@@ -83,6 +83,15 @@ export interface BodyPolicy extends PackLimits {
    * body. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
    */
   check?(command: Uint8Array, body: readonly Uint8Array[]): void;
+}
+
+/** The packs that a state needs. */
+export interface LivePacks extends PackCatalog {
+  /**
+   * The bytes of each live pack, by its id. With them, a service says that it also reads through `worker.coldTier`.
+   * @defaultValue none: its packs never leave the scribes
+   */
+  readonly sizes?: ReadonlyMap<number, number>;
 }
 
 /** Who has sent a query. */
@@ -172,12 +181,13 @@ export interface WorkerContext {
    * `codeSince` (default: `index`), after which no other code is deployed up to `index`. Rejects with NO_LEADER while a service
    * that may store packs is down.
    */
-  livePacks(index: Index, codeSince?: Index): Promise<PackCatalog | null>;
+  livePacks(index: Index, codeSince?: Index): Promise<LivePacks | null>;
   /** The archive that the log names now, if any. */
   coldTier(): ColdTier | null;
   /**
-   * For the one service that keeps the archive: writes into the log that `archive` has all live packs up to the id `through`. The
-   * scribes then delete their copies. Rejects with CHANGE_REFUSED if the log names another archive, NOT_LEADER or LEADERSHIP_LOST.
+   * For the one service that keeps the archive: writes into the log that `archive` has all live packs up to the id `through`, and
+   * that the scribes must have all others. Rejects with CHANGE_REFUSED if the log names another archive or forbids tiering,
+   * NOT_LEADER or LEADERSHIP_LOST.
    */
   markCold(archive: ArchiveSetting, through: number): Promise<void>;
 }
@@ -203,10 +213,23 @@ export interface StoredHistory {
   packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
   /** Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. */
   packReader(): Promise<(id: number) => Promise<readonly Uint8Array[]>>;
+  /** The members that answer soon, with their packs. */
+  packHolders(): Promise<readonly PackHolder[]>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
   archivedIndex(): Promise<Index>;
   /** Lets the scribes drop what the archive at `url` has. Waits for nobody: a scribe that misses it keeps more until the next call. */
   markArchived(url: string, index: Index): void;
+}
+
+/** A scribe as a place for packs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
+export interface PackHolder {
+  readonly status: ScribeStatus;
+  /** Its copies by id: their bytes, and whether it knows of no damage and no gap in them. */
+  readonly packs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;
+  /** Resolves when it has this copy durably, in place of its own. */
+  store(id: number, bytes: Uint8Array): Promise<void>;
+  /** Lets it delete these cold packs now, if it needs the space. */
+  release(ids: readonly number[]): Promise<void>;
 }
 
 /** The archive as a place for packs. A pack is cold once the log says that the scribes need not keep it. */
@@ -217,8 +240,6 @@ export interface ColdTier {
   readonly through: number;
   /** Checked bytes. Null if the archive has no such pack. */
   read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
-  /** Resolves when the log says that the packs up to `through` are cold. Rejects if the cluster has another archive by then. */
-  evict(through: number): Promise<void>;
 }
 
 /** A service that comes with this package. It is loaded and run only while the state machine requires it, or `isWanted`. */

@@ -22,7 +22,7 @@ import { Admission } from './proposals/admission.ts';
 import { BodySpace } from './proposals/body-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { RunningWorker } from './running-worker.ts';
-import type { Caller, ColdTier, WorkerContext } from './service.ts';
+import type { Caller, ColdTier, LivePacks, WorkerContext } from './service.ts';
 import type { SnapshotScheduler } from './snapshots/scheduler.ts';
 import type { Snapshots } from './snapshots/snapshots.ts';
 import { HistoryOnScribes } from './stored-history.ts';
@@ -235,10 +235,10 @@ export class Services {
     if (archive === undefined) return null;
     const refuse = () =>
       Promise.reject(new ScriptoriumError('UNREACHABLE', 'the service of the archive is down; retry'));
-    return { url: archive.url, through: coldThrough, read: refuse, evict: refuse };
+    return { url: archive.url, through: coldThrough, read: refuse };
   }
 
-  async #livePacks(index: Index, codeSince: Index): Promise<PackCatalog | null> {
+  async #livePacks(index: Index, codeSince: Index): Promise<LivePacks | null> {
     const { driver } = this.#worker;
     if (driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
     const [owner] = this.#packOwners;
@@ -358,7 +358,17 @@ export class Services {
       takeOwnSnapshot: () => this.#snapshots.takeApplied(),
       restoreFrom: (index, reason) => this.#restoreFrom(index, reason, signal),
       transferLeadership: (to) => driver.transferLeadership(to),
-      openHistory: (until) => new HistoryOnScribes(this.#worker, until),
+      openHistory: (until) =>
+        new HistoryOnScribes(
+          {
+            access: options.access,
+            members: this.#worker.members,
+            configuration,
+            lastBody: () => driver.tally.lastBody,
+            propose: (proposal) => driver.propose(proposal),
+          },
+          until,
+        ),
       openPacks: () => this.#openPacks(name),
       livePacks: (index, codeSince = index) => this.#livePacks(index, codeSince),
       coldTier: () => this.#coldTier(),

@@ -2,40 +2,54 @@
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
-import { type Batch, type EntryId, type Index, lastIndex } from '../../core/types.ts';
-import { readBlob } from '../../net/rpc/blobs.ts';
+import { membersOf } from '../../core/quorum.ts';
+import { type Batch, type Configuration, type EntryId, type Index, lastIndex } from '../../core/types.ts';
+import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
 import { findPacks, keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
+import type { Access } from '../../net/security.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
+import { encodePieces } from '../../wire/blob.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import { whyDistrusted } from './code/bundles.ts';
-import type { RunningWorker } from './running-worker.ts';
-import type { StoredHistory } from './service.ts';
+import type { Proposal } from './proposals/proposals.ts';
+import type { PackHolder, StoredHistory } from './service.ts';
+
+/** What a worker knows of its scribes, or an operator's command has found out. */
+export interface KnownScribes {
+  readonly access: Access;
+  readonly members: { readonly memberAddresses: readonly string[]; readonly voterAddresses: readonly string[] };
+  configuration(): Configuration;
+  /** The last committed entry with a body; null if none is known. */
+  lastBody(): EntryId | null;
+  /** Only a worker can. */
+  propose?(proposal: Proposal): void;
+}
 
 export class HistoryOnScribes implements StoredHistory {
-  readonly #worker: RunningWorker;
+  readonly #known: KnownScribes;
   readonly #peers: Peers;
   /** Those that have not answered the last report yet. */
   readonly #busy = new Set<Peer>();
 
   /** Aborting `signal` closes the links. */
-  constructor(worker: RunningWorker, signal: AbortSignal) {
-    this.#worker = worker;
-    this.#peers = new Peers(worker.options.access, signal);
+  constructor(known: KnownScribes, signal: AbortSignal) {
+    this.#known = known;
+    this.#peers = new Peers(known.access, signal);
   }
 
   async archivedIndex(): Promise<Index> {
-    const answers = await this.#worker.peers.scribes(this.#worker.members.memberAddresses);
+    const answers = await this.#peers.scribes(this.#known.members.memberAddresses);
     return Math.max(0, ...answers.map(({ status }) => status.archivedIndex ?? 0));
   }
 
   markArchived(url: string, index: Index): void {
-    for (const holder of this.#at(this.#worker.members.memberAddresses)) {
+    for (const holder of this.#at(this.#known.members.memberAddresses)) {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
       const done = (): boolean => this.#busy.delete(holder);
@@ -44,10 +58,10 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   async log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]> {
-    const { options, members } = this.#worker;
+    const { access, members } = this.#known;
     const batches: Batch[] = [];
     let bytes = 0;
-    for await (const batch of readClusterLog({ ...options.access, withBulk: true }, members.memberAddresses, after, {
+    for await (const batch of readClusterLog({ ...access, withBulk: true }, members.memberAddresses, after, {
       until,
       signal,
     })) {
@@ -60,12 +74,12 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   batchAt(index: Index, signal: AbortSignal): Promise<Batch | null> {
-    return readBatchAt(this.#worker.options.access, this.#worker.members.memberAddresses, index, signal);
+    return readBatchAt(this.#known.access, this.#known.members.memberAddresses, index, signal);
   }
 
   extend(): void {
     const entry = Buffer.from(randomHex(8));
-    this.#worker.driver.propose({
+    this.#known.propose?.({
       count: 1,
       bytes: ENTRY_HEADER_BYTES + entry.length,
       evenIfFull: true,
@@ -85,13 +99,13 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return readSnapshot(this.#worker.options.access, this.#worker.members.memberAddresses, snapshot, signal);
+    return readSnapshot(this.#known.access, this.#known.members.memberAddresses, snapshot, signal);
   }
 
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
-    const { options, members } = this.#worker;
-    for await (const stored of readBundles(options.access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
-      if (whyDistrusted(options.access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
+    const { access, members } = this.#known;
+    for await (const stored of readBundles(access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
+      if (whyDistrusted(access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
     return null;
   }
 
@@ -114,10 +128,35 @@ export class HistoryOnScribes implements StoredHistory {
     };
   }
 
+  async packHolders(): Promise<readonly PackHolder[]> {
+    const configuration = this.#known.configuration();
+    const links = this.#at(this.#known.members.memberAddresses);
+    const [{ answers }, statuses] = await Promise.all([
+      listPacks(links, storageOf(configuration).quorum),
+      this.#peers.scribes(this.#known.members.memberAddresses),
+    ]);
+    return statuses.flatMap(({ address, status }) => {
+      const link = links.find((one) => one.address === address);
+      const list = answers.find(({ holder }) => holder === link);
+      const isMember = membersOf(configuration).some((member) => member.storageUuid === status.storageUuid);
+      if (link === undefined || list === undefined || !isMember) return [];
+      return {
+        status,
+        packs: new Map(list.packs.map((pack) => [pack.id, pack])),
+        store: async (id, bytes) =>
+          void (await writeBlob([link], 1, { kind: 'pack', id, size: bytes.length }, encodePieces([bytes]))),
+        release: async (ids) => void (await ask(link, { kind: 'releasePacks', ids }, 'noted')),
+      } satisfies PackHolder;
+    });
+  }
+
   /** `enough` scribes include one of each quorum. So one of them has the end of each pack, once a quorum has seen all bodies. */
   async #listPacks(): Promise<{ readonly answers: readonly PackList[]; readonly enough: number }> {
-    const { core, tally } = this.#worker.driver;
-    const [holders, { quorum }, { lastBody }] = [this.#voters, storageOf(core.configuration.configuration), tally];
+    const [holders, { quorum }, lastBody] = [
+      this.#voters,
+      storageOf(this.#known.configuration()),
+      this.#known.lastBody(),
+    ];
     if (lastBody !== null) await keepBodies(holders, quorum, lastBody);
     const enough = holders.length - quorum + 1;
     const { answers, failed } = await listPacks(holders, enough);
@@ -129,11 +168,11 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   get #voters(): readonly Peer[] {
-    return this.#at(this.#worker.members.voterAddresses);
+    return this.#at(this.#known.members.voterAddresses);
   }
 
   #at(addresses: readonly string[]): readonly Peer[] {
-    this.#peers.keepOnly([...this.#worker.members.memberAddresses, ...addresses]);
+    this.#peers.keepOnly([...this.#known.members.memberAddresses, ...addresses]);
     return this.#peers.at(addresses);
   }
 }

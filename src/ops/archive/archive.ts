@@ -171,6 +171,16 @@ export class Archive {
     return this.#put('pack', packKey(id), parts, signal);
   }
 
+  /** For a pack of which this is to be the only copy. Rejects with STORE_FAILED unless the store then gives the same bytes. */
+  async putOnlyCopy(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
+    await this.putPack(id, parts, signal);
+    const stored = await this.getPack(id, signal).catch((error: Error) => error);
+    if (stored instanceof Error || !Buffer.concat(parts).equals(stored)) {
+      const why = stored instanceof Error ? stored.message : 'it has other bytes';
+      throw new ScriptoriumError('STORE_FAILED', `${this.url} has not kept pack ${id}: ${why}`);
+    }
+  }
+
   getPack(id: number, signal?: AbortSignal): Promise<Uint8Array> {
     return this.#get('pack', packKey(id), signal, (content) => content);
   }

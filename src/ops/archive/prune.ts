@@ -2,6 +2,7 @@
 import { isScriptoriumError } from '../../base/errors.ts';
 import type { Archive } from './archive.ts';
 import type { SnapshotName } from './format/names.ts';
+import { firstOf } from './lister.ts';
 import { DAY_MILLIS, replacedBy } from './plan/retention.ts';
 
 export interface PruneOptions {
@@ -38,8 +39,9 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.packsAmong(packs.live);
-    // Fetching a pack that is not listed rejects with the error that names it.
-    for (const id of packs.live) if (!listed.has(id)) await archive.getPack(id, signal);
+    // A pack is read before the log goes that it was made from. Fetching one that is not listed rejects with the error that names it.
+    const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
+    for (const id of packs.live) if (id >= logStart || !listed.has(id)) await archive.getPack(id, signal);
   };
   let deleted = 0;
   for await (const keys of replacedBy(lister.objects, { name, packs }, nowMillis)) {

@@ -7,14 +7,12 @@ import { decodePackedPage } from '../../../src/apps/logs/format/packed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { DEFAULT_SETTINGS, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
-import { Evictor } from '../../../src/apps/logs/server/tiers/evictor.ts';
 import { Victims } from '../../../src/apps/logs/server/tiers/packer.ts';
 import { TieredPacks } from '../../../src/apps/logs/server/tiers/tiered-packs.ts';
 import { Records } from '../../../src/apps/logs/state/records.ts';
 import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/service.ts';
 import { MAX_LATER_PACKS } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';
@@ -338,7 +336,7 @@ test('a packer that fails says why, a lost pack is no gap, and both mend', async
   assert.equal((await readAll(log)).length, 1);
 });
 
-// Packs that are only in the archive: when they leave the scribes, and what readers and the packer do without them.
+// Packs that are only in the archive: what readers and the packer do without them.
 
 const PACK_BYTES = 4096;
 const packing = { packBytes: PACK_BYTES, packMillis: 1000 };
@@ -353,10 +351,6 @@ class MemoryArchive implements ColdTier {
   async read(id: number, offset: number, length: number): Promise<Uint8Array | null> {
     await this.disturb();
     return this.stored.get(id)?.subarray(offset, offset + length) ?? null;
-  }
-
-  async evict(through: number): Promise<void> {
-    this.through = through;
   }
 }
 
@@ -374,31 +368,6 @@ async function filled(context: TestContext, packs: number): Promise<PackedLogs> 
 }
 
 describe('eviction', () => {
-  test('takes the oldest packs above half of the space, and none that the archive lacks', async (context) => {
-    const it = await filled(context, 10);
-    const { live } = it.catalog;
-    const archive = new MemoryArchive();
-    let space = 21 * PACK_BYTES;
-    const host = { readApplied: it.ask, isLeader: () => true, packing, logger: silentLogger };
-    const evictor = new Evictor({ ...host, coldTier: () => archive, packSpace: async () => space });
-    for (const id of live) if (id !== live[3]) archive.stored.set(id, it.packs.stored.get(id)!);
-    await it.pass(5000);
-    assert.equal(archive.through, 0);
-
-    space = 10 * PACK_BYTES;
-    await it.pass(5000);
-    assert.equal(archive.through, live[2]);
-
-    archive.stored.set(live[3]!, it.packs.stored.get(live[3]!)!);
-    archive.disturb = away;
-    await it.pass(5000);
-    assert.deepEqual([archive.through, evictor.error], [live[2], 'the store is away']);
-
-    archive.disturb = () => {};
-    await it.pass(5000);
-    assert.deepEqual([archive.through, evictor.error], [live[5], null]);
-  });
-
   test('a cold pack is emptied only when little of it is used', () => {
     const packs = [0.5, 0.2, 0.5].map((share, at) => ({
       id: at + 1,

@@ -8,8 +8,7 @@ import { openSecurity } from '../../../src/net/security.ts';
 import { bundleModule } from '../../../src/node/machine/bundle.ts';
 import { encodeBundle } from '../../../src/node/machine/programs/stored-bundle.ts';
 import { fetchBundle } from '../../../src/node/worker/code/bundles.ts';
-import type { RunningWorker } from '../../../src/node/worker/running-worker.ts';
-import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
+import { HistoryOnScribes, type KnownScribes } from '../../../src/node/worker/stored-history.ts';
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
@@ -35,9 +34,9 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
   const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
   await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
   const worker = {
-    options: { access: place.access },
+    access: place.access,
     members: { memberAddresses: place.scribes },
-  } as unknown as RunningWorker;
+  } as unknown as KnownScribes;
   assert.equal(await new HistoryOnScribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });
 

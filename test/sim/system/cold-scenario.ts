@@ -1,5 +1,6 @@
 import { logsFigures } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
@@ -39,7 +40,6 @@ export async function coldPacks(world: World): Promise<void> {
   };
   shrinkDisks();
   const witness = new LogWitness(cluster);
-  await witness.write();
   const bulk = (await witness.connect('bulk')).log('bulk');
   let count = 0;
   const append = async (): Promise<string | null> => {
@@ -88,6 +88,8 @@ export async function coldPacks(world: World): Promise<void> {
     demand(code !== 'CORRUPT' && code !== 'RANGE_GONE', 'record-lost', () => `without the store, a read is ${code}`);
   });
   await write(DISK_BYTES / 2);
+  // Not before: against full disks, the retries of its clients would be most of the run.
+  await witness.write();
   await replaceScribe(scene, random.integer(0, cluster.scribes.length), () => write(DISK_BYTES / 8));
   shrinkDisks();
   await disturb(scene);
@@ -135,7 +137,8 @@ export async function unsharedFolder(world: World): Promise<void> {
   );
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
   const bulk = (await new LogWitness(cluster).connect('bulk')).log('bulk');
-  const isRefused = () => logsFigures(leaderOf(cluster))?.packingError?.includes('another folder') === true;
+  const isRefused = () =>
+    /no pack leaves.*another folder/.test(archiveFigures(leaderOf(cluster))?.progress?.lastError ?? '');
   for (let count = 1; !isRefused(); count++) {
     await codeOf(bulk.append(recordOf(count)));
     await world.sleep(100);

@@ -15,6 +15,7 @@ import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
+import { mendedHistory, mendedPacks, tiering } from './scrub-scenarios.ts';
 import {
   begin,
   disturb,
@@ -503,6 +504,9 @@ export const SCENARIOS = {
   oldArchive,
   archiveRetention,
   archivedPacks,
+  mendedHistory,
+  mendedPacks,
+  tiering,
   coldPacks,
   unsharedFolder,
   coldExport,

@@ -17,7 +17,17 @@ import { RETENTION, type Retention } from './tiers.ts';
 
 const { custom, flag, list, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
-export const QUERY = { read: 1, part: 2, status: 3, list: 4, catalog: 16, plan: 17, changes: 64, sizes: 80 } as const;
+export const QUERY = {
+  read: 1,
+  part: 2,
+  status: 3,
+  list: 4,
+  catalog: 16,
+  plan: 17,
+  packed: 18,
+  changes: 64,
+  sizes: 80,
+} as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -180,6 +190,16 @@ export function decodeCatalog(answer: Uint8Array): Catalog & PackCatalog {
  * no command was applied. Every batch has a report, so the usual one is no object.
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
+
+/** Asks which of the next SLICE_LOGS logs after the name `after` have records in these packs. */
+export const PACKED_QUERY = tagged(QUERY.packed, struct({ after: NAME_OR_NOTHING_FIELD, packs: list(u32, u64) }));
+export type PackedQuery = codec.ValueOf<typeof PACKED_QUERY>;
+
+/** The first and the last such record of a log. */
+const PACKED_RANGE = struct({ log: NAME_FIELD, firstIndex: u64, lastIndex: u64 });
+export type PackedRange = codec.ValueOf<typeof PACKED_RANGE>;
+/** `last`: the last name of the slice; empty if the slice is not full. */
+export const PACKED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(PACKED_RANGE) });
 
 /** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
 const MARK = struct({ notifier: u64, sequence: u64 });

@@ -11,8 +11,6 @@ export interface LogHost extends WorkerContext {
   readonly sender: Sender;
   /** The server closes it. */
   readonly packs: PackStore;
-  /** Asks the scribes how many bytes of packs they can hold in all. Returns the lowest answer; infinite if none knows. */
-  packSpace(): Promise<number>;
   readonly packing: Packing;
 }
 
@@ -20,6 +18,5 @@ export const logHost = (worker: WorkerContext): LogHost => ({
   ...worker,
   sender: new Sender(worker.client, {}),
   packs: new TieredPacks(worker.openPacks(), worker.coldTier),
-  packSpace: async () => Math.min(...(await worker.scribeStatuses()).flatMap(({ packs }) => packs.spaceBytes ?? [])),
   packing: packingOf(worker.machineOptions),
 });

@@ -3,7 +3,7 @@
 import {
   type BodyPolicy,
   type Caller,
-  type PackCatalog,
+  type LivePacks,
   ScriptoriumError,
   type Service,
   type ServiceFactory,
@@ -32,7 +32,6 @@ import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { logsMetrics, logsStatus } from './status.ts';
 import { groupSummary, LogSummary, storageFigures } from './summary.ts';
-import { Evictor } from './tiers/evictor.ts';
 import { Packer } from './tiers/packer.ts';
 import { bodyPackBytesOf } from './tiers/packing.ts';
 import { Waiters } from './waiters.ts';
@@ -47,7 +46,6 @@ export class LogServer implements Service {
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #packer: Packer;
-  readonly #evictor: Evictor;
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
@@ -70,7 +68,6 @@ export class LogServer implements Service {
     };
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);
-    this.#evictor = new Evictor(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
       host.readApplied,
@@ -82,9 +79,8 @@ export class LogServer implements Service {
   }
 
   status(): ServiceStatus {
-    const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
-    const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
-    const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== '' && { packingError }) };
+    const packingError = this.#packer.error;
+    const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== null && { packingError }) };
     return logsStatus({ ...this.#summary.status, ...own }, this.#host.isLeader());
   }
 
@@ -96,8 +92,9 @@ export class LogServer implements Service {
     return this.#packer.admit(bytes);
   }
 
-  async livePacks(index: number): Promise<PackCatalog> {
-    return decodeCatalog(await this.#host.readApplied(encodeCatalogQuery(), index));
+  async livePacks(index: number): Promise<LivePacks> {
+    const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery(), index));
+    return { ...catalog, sizes: new Map(catalog.packs.map(({ id, bytes }) => [id, bytes])) };
   }
 
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
@@ -110,8 +107,11 @@ export class LogServer implements Service {
         return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
       case QUERY.changes:
         return this.#notifier.read(CHANGES_QUERY.decode(query), caller);
+      case QUERY.packed:
       case QUERY.plan:
-        return Promise.reject(new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan'));
+        return Promise.reject(
+          new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan, or what is in packs'),
+        );
       default:
         return null;
     }
@@ -124,7 +124,6 @@ export class LogServer implements Service {
     this.#isHeld = isHeld;
     if (typeof names !== 'string') return;
     this.#packer.applied();
-    this.#evictor.changed();
     this.#summary.applied(names);
     this.#planSweep();
     if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#notifier.isIdle) return;
@@ -138,7 +137,6 @@ export class LogServer implements Service {
 
   changed(): void {
     this.#packer.roleChanged();
-    this.#evictor.changed();
     this.#planSweep();
   }
 
@@ -163,7 +161,6 @@ export class LogServer implements Service {
 
   stop(): void {
     this.#packer.stop();
-    this.#evictor.stop();
     this.#host.packs.close();
     this.#summary.stop();
     this.#waiters.stop();

@@ -42,7 +42,7 @@ export interface LogsStatus {
     readonly tailBytes: number;
     readonly packs: number;
     readonly packBytes: number;
-    /** The part of `packBytes` that is only in the archive, if any. Each scribe keeps the rest. */
+    /** The part of `packBytes` that scribes have left to the archive, if any. Each scribe keeps the rest. */
     readonly coldBytes?: number;
   };
   /** Only at a leader that fails to pack records or to free their space: why. If that lasts, appends are refused. */
@@ -117,7 +117,7 @@ export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
 function describePacks({ packs, packBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
   const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
   if (coldBytes === undefined) return all;
-  return `${all} (${formatBytes(packBytes - coldBytes)} on the scribes, ${formatBytes(coldBytes)} only in the archive)`;
+  return `${all} (${formatBytes(packBytes - coldBytes)} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
 }
 
 function describeLogs(logs: LogsStatus): string {
@@ -221,7 +221,7 @@ export function logsMetrics(logs: LogsStatus, sentPacks: number): readonly Servi
     gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', logs.bytes),
     gauge(
       'scriptorium_worker_logs_cold_bytes',
-      'Size of the packs that are only in the archive.',
+      'Size of the packs that some or all scribes have left to the archive.',
       logs.storage?.coldBytes ?? 0,
     ),
     gauge(

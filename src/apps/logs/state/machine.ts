@@ -6,7 +6,20 @@ import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePackedPage, PAGE_BYTES } from '../format/packed-page.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
-import { CATALOG, LIST_QUERY, LOG_STATUS, QUERY, SIZES, SIZES_QUERY, STATUS_QUERY } from '../format/queries.ts';
+import {
+  CATALOG,
+  LIST_QUERY,
+  LOG_STATUS,
+  PACKED_QUERY,
+  PACKED_RANGES,
+  type PackedQuery,
+  type PackedRange,
+  QUERY,
+  SIZES,
+  SIZES_QUERY,
+  SLICE_LOGS,
+  STATUS_QUERY,
+} from '../format/queries.ts';
 import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Records } from './records.ts';
@@ -59,6 +72,8 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
       return DUE.encode(table.streams.due(DUE_QUERY.decode(query)));
     case QUERY.catalog:
       return CATALOG.encode(table.ledger.catalog);
+    case QUERY.packed:
+      return packedIn(table, PACKED_QUERY.decode(query));
     case QUERY.plan:
       return encodePlan(plan(table, PLAN_QUERY.decode(query)));
     default:
@@ -95,6 +110,24 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
     writer.ascii(name);
   }
   return writer.written();
+}
+
+function packedIn(table: LogTable, { after, packs }: PackedQuery): Uint8Array {
+  const [wanted, ranges] = [new Set(packs), [] as PackedRange[]];
+  let left = SLICE_LOGS;
+  for (const log of table.namesFrom(`${after}\0`)) {
+    const { records } = table.at(log);
+    let [firstIndex, lastIndex] = [0, 0];
+    for (let position = 0; position < records.extents.length; position++) {
+      if (!wanted.has(records.extents.packAt(position))) continue;
+      const extent = records.ownPartOf(position);
+      firstIndex ||= Math.max(extent.firstIndex, records.firstIndex);
+      lastIndex = extent.firstIndex + extent.count - 1;
+    }
+    if (firstIndex > 0) ranges.push({ log, firstIndex, lastIndex });
+    if (--left === 0) return PACKED_RANGES.encode({ last: log, ranges });
+  }
+  return PACKED_RANGES.encode({ last: '', ranges });
 }
 
 /** So much is named for this page and to read ahead. */

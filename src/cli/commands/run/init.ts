@@ -35,6 +35,7 @@ import {
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
 import { note, print, printJson, stepProgress } from '../../output.ts';
+import { describeLostRecords } from '../../services/archive/lost-records.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource, until } from '../../services/archive/options.ts';
 import { describeCertified } from '../change/certificate.ts';
 
@@ -51,6 +52,9 @@ const options = {
     description: 'Begin with the history in this archive or export: s3://BUCKET/PREFIX or a folder.',
   }),
   until,
+  withoutLostPacks: toggle({
+    description: 'With --from: go on without damaged or missing packs, and name the logs that lose records.',
+  }),
   hold: toggle({
     description: 'With --from: hold the expiry of named logs and the timers of typed machines until `release`.',
   }),
@@ -114,15 +118,17 @@ async function fromArchive(
   { url, clusterId }: { readonly url: string; readonly clusterId?: string },
   restore: (archive: Archive, how: RestoreOptions) => Promise<Restored>,
 ): Promise<Made> {
-  const restored = await withArchive({ url, clusterId, keyFile: settings.archiveKey }, (archive) =>
-    restore(archive, {
+  const restored = await withArchive({ url, clusterId, keyFile: settings.archiveKey }, async (archive) => {
+    const made = await restore(archive, {
+      withoutLostPacks: settings.withoutLostPacks,
       until: settings.until,
       hold: settings.hold,
       format: formatOptions(settings),
       progress: stepProgress(),
       signal: abortedWhenToldToStop(),
-    }),
-  );
+    });
+    return { ...made, warnings: [...made.warnings, ...(await describeLostRecords(archive, made))] };
+  });
   return { cluster: restored.cluster, restored };
 }
 
@@ -182,6 +188,7 @@ function checkTogether(settings: Settings<typeof options>): void {
   if (settings.tls !== undefined && only === undefined)
     throw badOption('--tls goes with --only; --certificates makes new ones');
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
+  if (from === undefined && settings.withoutLostPacks) throw badOption('--without-lost-packs goes with --from');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
   if (settings.hold && (from === undefined || only !== undefined))

@@ -7,6 +7,7 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { archiveFigures, describeArchive } from '../../../ops/archive/service/status.ts';
+import { mendArchive } from '../../../ops/operator/archive/mend.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
 import { describeHole, describeSpan } from '../../../ops/operator/archive/wording.ts';
@@ -19,7 +20,7 @@ import {
 } from '../../../ops/operator/control/members.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
-import { badOption, filePath, integer, url } from '../../options/options.ts';
+import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
@@ -161,18 +162,24 @@ const verify = defineCommand({
   options: {
     from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
     cluster: filePath({ description: "A running cluster's file: its archive is meant." }),
+    mend: toggle({ description: 'With --cluster: first write what is damaged or missing again, from the scribes.' }),
     archiveKey,
     tls,
     json,
   },
   optionalOperand: 'from',
-  async run({ from, cluster, archiveKey: keyFile, tls: certificates, json: asJson }) {
+  async run({ from, cluster, mend, archiveKey: keyFile, tls: certificates, json: asJson }) {
     if ((from === undefined) === (cluster === undefined)) throw badOption('either a URL or --cluster is needed');
+    if (mend && cluster === undefined) throw badOption('--mend needs --cluster, whose scribes have the good copies');
+    const contacts = mend ? await readContacts({ cluster: cluster!, tls: certificates }) : null;
     const place = from === undefined ? await archiveOf({ cluster: cluster!, tls: certificates }) : { url: from };
     const progress = stepProgress();
-    const verified = await withArchive({ ...place, keyFile }, (archive) => verifyArchive(archive, { progress }));
+    const verified = await withArchive({ ...place, keyFile }, async (archive) => ({
+      ...(contacts && { mended: await mendArchive(archive, contacts, progress) }),
+      ...(await verifyArchive(archive, { progress })),
+    }));
     if (asJson) printJson(verified);
-    else print(describe(verified));
+    else print([...(verified.mended ?? []).map((was) => `mended: ${was}`), describe(verified)].join('\n'));
     return verified.isWhole ? EXIT.done : EXIT.foundWrong;
   },
 });

@@ -16,6 +16,13 @@ import type { Unarchived } from '../retention/plan.ts';
 const HOLD_MILLIS = 60_000;
 /** How often a catalog that has to wait is tried again. */
 const RETRY_MILLIS = 250;
+/**
+ * Shares of the space for packs, with tiering. What is above the first takes the appends while the archive is away. They lie
+ * apart, so that packs do not go back and forth as the log grows and shrinks.
+ */
+const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
+/** Without tiering all cold packs should come back, but not at the price of refused appends. */
+const SHARE_WITHOUT_TIERING = 0.9;
 
 export interface KeeperOptions {
   readonly files: BlobFiles;
@@ -26,10 +33,11 @@ export interface KeeperOptions {
   checkMember(): void;
   /** The index up to which the log on this disk is durable and known to be committed. */
   reached(): number;
-  /** The packs up to this id are left to the archive, by the newest configuration that this scribe has heard of. */
+  /** The packs up to this id may be left to the archive, by the newest configuration that this scribe has heard of. */
   coldThrough(): number;
-  /** The same by the log on this disk; null while its newest configuration is not known to be committed. */
-  committedColdThrough(): number | null;
+  /** The same by the log on this disk. */
+  loggedColdThrough(): number;
+  hasTiering(): boolean;
   /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
   headroomBytes(): Promise<number>;
   /** Measures how many bytes the file system has free, with the reserve. */
@@ -89,8 +97,8 @@ export class PackKeeper {
   #cancelRetry = (): void => {};
   #isStopped = false;
   #isFull = false;
-  #evictsThrough = 0;
   #lastSize = 0;
+  /** How many bytes of packs fit in all, as last measured. */
   #spaceBytes: number | undefined;
 
   constructor(options: KeeperOptions) {
@@ -111,9 +119,14 @@ export class PackKeeper {
     return this.#isFull;
   }
 
-  /** How many bytes of packs fit in all, as last measured. */
-  get spaceBytes(): number | undefined {
-    return this.#spaceBytes;
+  /** So many bytes of packs should leave this disk for the archive. */
+  get excessBytes(): number {
+    return this.#mayEvict && this.#bytesAbove(SHARE.evictAbove) > 0 ? this.#bytesAbove(SHARE.evictDownTo) : 0;
+  }
+
+  /** So many bytes of cold packs may come back. */
+  get spareBytes(): number {
+    return Math.max(0, -this.#bytesAbove(this.#options.hasTiering() ? SHARE.takeBackUpTo : SHARE_WITHOUT_TIERING));
   }
 
   /** Free space without which the next packs would be refused. */
@@ -124,26 +137,27 @@ export class PackKeeper {
   /** Call this when the free space was just measured. */
   measured(headroomBytes: number): void {
     const spaceBytes = this.files.packs.reduce((sum, { size }) => sum + size, headroomBytes);
-    this.#spaceBytes = Number.isFinite(spaceBytes) ? Math.max(0, spaceBytes) : undefined;
-    this.heardLog();
-    if (this.#evictsThrough > 0) this.#prune();
+    this.#spaceBytes = Math.min(Math.max(0, spaceBytes), Number.MAX_SAFE_INTEGER);
   }
 
-  /** Call this when a configuration may have been committed. It only compares. */
-  heardLog(): void {
-    const through = this.#options.committedColdThrough();
-    if (through === null || through === this.#evictsThrough) return;
-    this.#evictsThrough = through;
-    this.#prune();
+  /** Deletes as many of these packs as this disk needs to. The caller has just proven the archive's copies. */
+  evict(ids: readonly number[]): Promise<void> {
+    const evicting = this.#pruning.then(() => this.#evict(ids));
+    this.#pruning = evicting.catch(() => {}); // the caller is told
+    return evicting;
   }
 
   isArriving(id: number): boolean {
     return this.#arriving.has(id);
   }
 
-  /** False for a pack that is dead or cold. */
+  isCold(id: number): boolean {
+    return id <= this.#options.coldThrough();
+  }
+
+  /** False for a pack that is dead, or that this scribe has left to the archive. */
   wants(id: number): boolean {
-    return !this.#isDead(id) && id > this.#options.coldThrough();
+    return !this.#isDead(id) && (!this.isCold(id) || this.files.find(id) !== undefined);
   }
 
   /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
@@ -248,14 +262,25 @@ export class PackKeeper {
     return [...this.#holds.values()].some((until) => until > systemClock.now());
   }
 
-  async #evict(): Promise<void> {
-    if (this.#isStopped || this.#evictsThrough === 0 || (this.#isHeld && !this.#isFull)) return;
-    const before = this.files.ids.length;
-    // A scribe that catches up passes configurations that are no longer true, such as those from before a restore.
-    // Only packs that the catalog knows of go: whoever lists the packs here can then tell what is absent.
-    const through = Math.min(this.#evictsThrough, this.#options.coldThrough(), this.files.catalog.through);
-    await this.files.removePacks((id) => id <= through);
-    this.#isFull &&= this.files.ids.length >= before;
+  get #mayEvict(): boolean {
+    return !this.#isStopped && this.#options.hasTiering() && (this.#isFull || !this.#isHeld);
+  }
+
+  #bytesAbove(share: number): number {
+    if (this.#spaceBytes === undefined) return 0;
+    return this.files.packs.reduce((sum, { size }) => sum + size, -Math.floor(share * this.#spaceBytes));
+  }
+
+  async #evict(ids: readonly number[]): Promise<void> {
+    let bytes = this.#bytesAbove(SHARE.evictDownTo);
+    for (const id of ids) {
+      if (bytes <= 0 || !this.#mayEvict) return;
+      // Only packs that this disk's own log and catalog know of go: whoever reads the disk can then tell what is absent, and why.
+      if (!this.isCold(id) || id > Math.min(this.#options.loggedColdThrough(), this.files.catalog.through)) continue;
+      bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
+      await this.files.remove(id);
+      this.#isFull = false;
+    }
   }
 
   #heed(catalog: PackCatalog | null): void {
@@ -283,7 +308,6 @@ export class PackKeeper {
     const [{ troubles }, key] = [this.#options, 'packs could not be deleted'];
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
-      .then(() => this.#evict())
       .then(
         () => troubles.clear(FAILING_JOB, key),
         (cause: unknown) => troubles.report(FAILING_JOB, key, { key, cause }),

@@ -172,7 +172,11 @@ export class BlobRepair {
     const { files, packs, scanner, options } = this.#store;
     await scanner.scan();
     packs.hear(newestCatalog(lists));
-    const { found, lost } = findPacks(lists, packs.catalog);
+    const { found, lost } = findPacks(
+      // Of a cold pack, only a whole copy is worth fetching: the leader brings one from the archive.
+      lists.map((list) => ({ ...list, packs: list.packs.filter(({ id, isWhole }) => isWhole || !packs.isCold(id)) })),
+      packs.catalog,
+    );
     // What this scribe's own log is going to bring is not fetched. A new scribe may never get the log before a snapshot.
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
@@ -181,7 +185,7 @@ export class BlobRepair {
     const nowhere = [
       ...lost.filter((id) => !packs.catalog.open.includes(id)).map((id) => ({ id, size: 0 })),
       ...files.packs,
-    ].filter(({ id }) => !elsewhere.has(id));
+    ].filter(({ id }) => !elsewhere.has(id) && !packs.isCold(id));
     const isWanted = (pack: Pick<FoundPack, 'id' | 'size'>): boolean =>
       !packs.isArriving(pack.id) &&
       (this.isShortOf(pack) || (packs.wants(pack.id) && files.find(pack.id)?.isDamaged === true));
@@ -192,9 +196,12 @@ export class BlobRepair {
     const isLittle = due.filter((pack) => isWanted(pack) && files.find(pack.id) === undefined).length <= 1;
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
-    for (const pack of due) {
+    let { spareBytes } = packs;
+    for (const pack of [...due.filter(isWanted), ...due.filter(({ id }) => !packs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
-      if (!isWanted(pack)) continue;
+      const comesBack = packs.isCold(pack.id) && !packs.wants(pack.id) && !packs.isArriving(pack.id);
+      if (comesBack ? pack.size > spareBytes : !isWanted(pack)) continue;
+      spareBytes -= pack.size;
       if (spentMillis > ROUND_MILLIS) {
         this.rounds.soon();
         return false;

@@ -160,6 +160,9 @@ export class BlobService {
         return options.archive.hear(call.report);
       case 'holdPacks':
         return packs.hold(this);
+      case 'releasePacks':
+        await scanner.until(() => call.ids.every((id) => id <= options.loggedColdThrough()));
+        return await packs.evict(call.ids);
     }
   }
 

@@ -95,7 +95,6 @@ export class BlobStore {
   /** Call this when the log may have grown, or more of it may be committed. */
   heardLog(): void {
     if (this.repair.rounds.signal.aborted) return;
-    this.packs.heardLog();
     this.scanner.heardLog();
   }
 
@@ -120,7 +119,8 @@ export class BlobStore {
       packs: {
         held: packs.length,
         bytes: packs.reduce((sum, { size }) => sum + size, 0),
-        spaceBytes: this.packs.spaceBytes,
+        excessBytes: this.packs.excessBytes,
+        spareBytes: this.packs.spareBytes,
         missing: repair.missingPacks.filter((pack) => repair.isShortOf(pack)).length,
         damaged: packs.filter(({ id }) => files.find(id)!.isDamaged).length,
         repaired: repair.repaired.packs,

@@ -4,21 +4,24 @@
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
 import { keepsStore } from '../../../core/membership.ts';
 import type { ArchiveSetting, Batch } from '../../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type { ColdTier, Service, ServiceFactory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Archive } from '../archive.ts';
-import { markKey } from '../format/names.ts';
+import { isFault } from '../reading.ts';
 import { isGone } from './attempts.ts';
 import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
+import { Reach } from './reach.ts';
 import { type ArchiveProgress, archiveMetrics, archiveStatus } from './status.ts';
+import { Upkeep } from './upkeep.ts';
 import { Uploader } from './uploader.ts';
 
 const RETRY_MILLIS = 250;
 /** A planned stop waits so long for the last segment, before which a new leader may have to wait for the claim. */
 const FLUSH_MILLIS = 4000;
+/** The status names so many packs that reads have failed on, each for long enough that the leader sees it. */
+const SUSPECTS = { count: 32, millis: 15_000 };
 
 /** Reads the key once, for all incarnations of a worker. Rejects with BAD_OPTION. */
 export async function archiverWith(options: ArchiveOptions): Promise<ServiceFactory> {
@@ -29,10 +32,12 @@ export async function archiverWith(options: ArchiveOptions): Promise<ServiceFact
 class Archiver implements Service {
   readonly #worker: WorkerContext;
   readonly #own: OwnArchive;
-  readonly #folder: SharedFolder;
+  readonly #reach: Reach;
   /** For cold packs and marks. An uploader opens its own, since it ends its requests by closing it. */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
+  #failedReads: readonly { readonly pack: number; readonly at: number }[] = [];
+  #bringingBack: AbortController | null = null;
   #isNaming = false;
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
@@ -40,7 +45,7 @@ class Archiver implements Service {
   constructor(worker: WorkerContext, own: OwnArchive) {
     this.#worker = worker;
     this.#own = own;
-    this.#folder = new SharedFolder(worker, (setting) => this.#open(setting));
+    this.#reach = new Reach(worker, own, (setting) => this.#open(setting));
   }
 
   status(): ServiceStatus | undefined {
@@ -54,7 +59,8 @@ class Archiver implements Service {
       ...(this.#own.isReadOnly && { isReadOnly: true }),
       key: setting === undefined ? 'none' : keyState(setting, this.#own),
       ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-      ...(progress && { progress }),
+      ...(progress ? { progress } : { isReachable: this.#reach.isProven, reachError: this.#reach.error }),
+      suspects: this.#suspects,
     });
   }
 
@@ -66,14 +72,20 @@ class Archiver implements Service {
     const { configuration, isLeader, signal } = this.#worker;
     const leads = isLeader() && !signal.aborted;
     this.#closeIfStale();
+    this.#reach.changed();
     if (this.#uploader !== null && !(leads && keepsStore(configuration(), this.#uploader.setting))) {
       this.#uploader.stop();
       this.#uploader = null;
     }
+    if (this.#own.isReadOnly) this.#bringPacksBack(leads && configuration().coldThrough !== undefined);
     if (!leads || this.#own.isReadOnly) return;
     const { archive: setting } = configuration();
     if (setting === undefined) void this.#name();
-    else if (this.#uploader === null) this.#uploader = new Uploader(this.#worker, setting, this.#own);
+    else if (this.#uploader === null)
+      this.#uploader = new Uploader(this.#worker, setting, this.#own, {
+        mayEvict: () => this.#reach.check(setting),
+        suspects: () => this.#suspects,
+      });
     else this.#uploader.setting = setting;
   }
 
@@ -89,15 +101,14 @@ class Archiver implements Service {
     return {
       url: setting.url,
       through: coldThrough,
-      read: async (id, offset, length) =>
-        await this.#open(setting)
-          .readPack(id, offset, length)
-          .catch((error: unknown) => (isGone(error) ? null : Promise.reject(error))),
-      evict: async (through) => {
-        // The only copy of acknowledged records must not be on this host's own disk.
-        const why = await this.#folder.whyNotShared(setting);
-        if (why !== null) throw new ScriptoriumError('STORE_FAILED', why);
-        await this.#worker.markCold(setting, through);
+      read: async (id, offset, length) => {
+        try {
+          return await this.#open(setting).readPack(id, offset, length);
+        } catch (error) {
+          if (isFault(error)) this.#suspect(id);
+          if (isGone(error)) return null;
+          throw error;
+        }
       },
     };
   }
@@ -109,13 +120,43 @@ class Archiver implements Service {
 
   stop(): void {
     this.#cancelRetry();
-    this.#folder.stop();
+    this.#reach.stop();
     this.changed();
+  }
+
+  /** A copy of a cluster has no uploader, but needs its cold packs back before it can leave the original's archive. */
+  #bringPacksBack(isWanted: boolean): void {
+    const [worker, { archive: setting }] = [this.#worker, this.#worker.configuration()];
+    if (!isWanted || setting === undefined || keyState(setting, this.#own) === 'missing') {
+      this.#bringingBack?.abort(new ScriptoriumError('CLOSED', 'this worker brings no more packs back'));
+      this.#bringingBack = null;
+    } else if (this.#bringingBack === null) {
+      this.#bringingBack = new AbortController();
+      const { signal } = this.#bringingBack;
+      const idle = { archivedIndex: () => 0, snapshotIndex: () => 0, suspects: () => [], mayEvict: async () => false };
+      new Upkeep({
+        worker,
+        setting,
+        signal,
+        archive: this.#open(setting),
+        scribes: worker.openHistory(signal),
+        ...idle,
+      });
+    }
+  }
+
+  get #suspects(): readonly number[] {
+    return this.#failedReads.filter(({ at }) => systemClock.now() - at < SUSPECTS.millis).map(({ pack }) => pack);
+  }
+
+  #suspect(pack: number): void {
+    const others = this.#failedReads.filter((one) => one.pack !== pack);
+    this.#failedReads = [...others, { pack, at: systemClock.now() }].slice(-SUSPECTS.count);
   }
 
   get #progress(): ArchiveProgress | undefined {
     const progress = this.#uploader?.progress;
-    return progress && { ...progress, lastError: progress.lastError ?? this.#folder.error };
+    return progress && { ...progress, lastError: progress.lastError ?? this.#reach.error };
   }
 
   /** Throws CHANGE_REFUSED if the log names another archive by now, whose objects say nothing about this one. */
@@ -152,67 +193,5 @@ class Archiver implements Service {
     } finally {
       this.#isNaming = false;
     }
-  }
-}
-
-const MARK_MILLIS = 2000;
-/** A worker that has just started, or has just led, needs a moment for its mark. */
-const GRACE_POLLS = 3;
-
-const isFolder = ({ url }: ArchiveSetting): boolean => url.startsWith('/');
-
-/**
- * A path may name another folder on each host, and then each leader fills an archive of its own. So every worker that follows
- * leaves a mark in its folder, and the leader looks for the marks in its own.
- */
-class SharedFolder {
-  readonly #worker: WorkerContext;
-  readonly #open: (setting: ArchiveSetting) => Archive;
-  readonly #task: PeriodicTask;
-  #why: string | null = null;
-  #polls = 0;
-
-  constructor(worker: WorkerContext, open: (setting: ArchiveSetting) => Archive) {
-    this.#worker = worker;
-    this.#open = open;
-    this.#task = new PeriodicTask(MARK_MILLIS, () => this.#poll(), warnIn(worker.logger));
-  }
-
-  /** At the leader: why the folder is not shared, if that has lasted. */
-  get error(): string | null {
-    return this.#polls >= GRACE_POLLS ? this.#why : null;
-  }
-
-  /** Why the folder may not be the same for all workers that answer the leader; null if it is, or if the archive is a bucket. */
-  async whyNotShared(setting: ArchiveSetting): Promise<string | null> {
-    if (!isFolder(setting)) return null;
-    const { followers, signal } = this.#worker;
-    const archive = this.#open(setting);
-    const apart: string[] = [];
-    for (const { status } of await followers())
-      if (!(await archive.has(markKey(status.incarnation), signal))) apart.push(status.workerId);
-    if (apart.length === 0) return null;
-    const names = apart.join(', ');
-    return `${setting.url} is another folder for ${names}, or closed to them; mount one share on all workers, or use s3://`;
-  }
-
-  stop(): void {
-    this.#task.stop();
-  }
-
-  async #poll(): Promise<void> {
-    // A store that fails is the uploader's to report, and a mark that cannot be put is missed by the leader.
-    this.#why = await this.#markOrCheck().catch(() => null);
-    this.#polls = this.#why === null ? 0 : this.#polls + 1;
-  }
-
-  async #markOrCheck(): Promise<string | null> {
-    const { configuration, isLeader, incarnation, signal } = this.#worker;
-    const { archive: setting } = configuration();
-    if (setting === undefined || !isFolder(setting)) return null;
-    if (isLeader()) return await this.whyNotShared(setting);
-    const archive = this.#open(setting);
-    if (!(await archive.has(markKey(incarnation), signal))) await archive.putMark(incarnation, signal);
-    return null;
   }
 }

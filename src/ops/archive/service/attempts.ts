@@ -14,6 +14,11 @@ export type Job =
   | 'looking for gaps'
   | 'looking for other writers'
   | 'looking for losses'
+  | 'scrubbing packs'
+  | 'scrubbing the newest'
+  | 'scrubbing the history'
+  | 'mending'
+  | 'moving packs'
   | 'retention';
 
 /** The pause doubles. It stays short, since the archive should go on soon after the store is back. */

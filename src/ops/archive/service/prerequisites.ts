@@ -9,6 +9,7 @@ import { deadBy, MAX_LATER_PACKS, type PackCatalog } from '../../../wire/pack.ts
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
+import { checkedBundle, isFault, orFault } from '../reading.ts';
 
 /** Each is in memory as a whole. */
 const PACKS_AT_ONCE = 3;
@@ -26,14 +27,16 @@ export interface PrerequisiteParts {
 export class Prerequisites {
   readonly #parts: PrerequisiteParts;
   readonly #table = new PackTable();
-  readonly #bundles: Set<string>;
+  readonly #bundles = new Set<string>();
   /** The packs that the archive has, and that may be asked for again. */
   readonly #packs: Set<number>;
+  /** Those among them that are known only by name. A crash may have cut their upload short. */
+  readonly #unread: Set<number>;
   #learning: Promise<unknown> = Promise.resolve();
 
   constructor(parts: PrerequisiteParts, listed: readonly number[]) {
     this.#parts = parts;
-    this.#bundles = new Set();
+    this.#unread = new Set(listed);
     this.#packs = new Set(listed);
   }
 
@@ -44,6 +47,11 @@ export class Prerequisites {
     for (const { swap } of swaps) await this.#putBundle(swap!.to);
     await this.#learn(swaps.at(-1)?.firstIndex ?? first - 1, last);
     const needed = this.#table.committedIn(first, last);
+    const { archive, signal } = this.#parts;
+    for (const id of needed.filter((one) => this.#unread.has(one))) {
+      if (isFault(await orFault(archive.getPack(id, signal)))) this.#packs.delete(id);
+      this.#unread.delete(id);
+    }
     await this.#putPacks(needed);
     return needed;
   }
@@ -84,8 +92,10 @@ export class Prerequisites {
 
   /** Every upload loop has ended when this settles, so that attempts do not pile up. */
   async #putPacks(ids: readonly number[]): Promise<void> {
-    const { archive, scribes, signal } = this.#parts;
-    const wanted = ids.filter((id) => !this.#packs.has(id));
+    const { worker, archive, scribes, signal } = this.#parts;
+    // Cold packs are the scrubber's to mend. One that is lost must not keep the log out of the archive.
+    const { coldThrough = 0 } = worker.configuration();
+    const wanted = ids.filter((id) => id > coldThrough && !this.#packs.has(id));
     if (wanted.length === 0) return;
     const [left, read] = [wanted.values(), await scribes.packReader()];
     const loop = async (): Promise<void> => {
@@ -101,6 +111,7 @@ export class Prerequisites {
   async #putBundle(code: MachineCode): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
     if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
+    if (!isFault(await orFault(checkedBundle(archive, code.hash, signal)))) return void this.#bundles.add(code.hash);
     const bundle = await scribes.bundle(code.hash, signal);
     if (bundle === null)
       return worker.logger.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');

@@ -3,6 +3,7 @@
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
+  counter,
   figuresOf,
   gauge,
   type ServiceFinding,
@@ -11,18 +12,34 @@ import {
   type ServicesStatus,
 } from '../../../net/status/services.ts';
 
+/** What this leader has found by reading the archive back. */
+export interface ScrubFigures {
+  /** How often it has read an object whole and found it good, and how often it has written one again. */
+  readonly passed: number;
+  readonly mended: number;
+  /** Objects that it cannot mend. A hole in the log counts as one. */
+  readonly damaged: number;
+  readonly missing: number;
+  /** The packs among them that are in use, and of which no scribe has a whole copy either. */
+  readonly lostPacks: number;
+  /** What is wrong with one of them; null if there is none. */
+  readonly fault: string | null;
+}
+
 /** How far the leader has come with the archive. */
 export interface ArchiveProgress {
   /** The archive can be restored up to this entry; null until this leader has found that out. */
   readonly index: number | null;
   /** Age of the oldest committed entry that is not archived, in milliseconds; 0 if there is none. */
   readonly lagMillis: number;
-  /** The last entry that the newest snapshot in the archive covers; 0 without one. */
+  /** The last entry that the newest snapshot in the archive covers; 0 without one, or while it is known to lack something. */
   readonly snapshotIndex: number;
   /** Entries that were dropped before they were archived, and that no restore can end at. The last 16 of the last day. */
   readonly gaps: readonly { readonly from: number; readonly to: number }[];
   /** What keeps failing; null if nothing does. */
   readonly lastError: string | null;
+  /** Absent until this leader has opened the archive. */
+  readonly scrub?: ScrubFigures;
 }
 
 /** The figures of the service `archive`, which runs if the log names an archive or the worker was started with one. */
@@ -39,6 +56,11 @@ export interface ArchiveStatus {
   readonly isReadOnly?: true;
   /** Only at the leader. */
   readonly progress?: ArchiveProgress;
+  /** Only at the other workers: whether the last try of the store has succeeded, and why several in a row have not. */
+  readonly isReachable?: boolean;
+  readonly reachError?: string | null;
+  /** The ids of packs that reads at this worker have lately found damaged or missing. The leader scrubs them first. */
+  readonly suspects?: readonly number[];
 }
 
 export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
@@ -48,7 +70,7 @@ const LATE_MILLIS = 10_000;
 
 export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
   figures: archive,
-  findings: [...checkProgress(archive.progress), ...checkSettings(archive)],
+  findings: [...checkProgress(archive.progress), ...checkScrub(archive.progress?.scrub), ...checkSettings(archive)],
   lines: [describeArchive(archive)],
 });
 
@@ -87,6 +109,36 @@ function checkProgress({ lagMillis = 0, lastError, gaps }: Partial<ArchiveProgre
   ];
 }
 
+const checkScrub = ({
+  damaged = 0,
+  missing = 0,
+  lostPacks = 0,
+  fault,
+}: Partial<ScrubFigures> = {}): readonly ServiceFinding[] => [
+  {
+    code: 'damaged-archive',
+    severity: 'warning',
+    scope: 'cluster',
+    what:
+      damaged + missing > 0
+        ? `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`
+        : null,
+    detail: fault ?? undefined,
+    costs: 'the moments that need them cannot be restored; a new snapshot is taken for the later ones',
+    remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
+  },
+  {
+    code: 'lost-pack',
+    severity: 'bad',
+    scope: 'cluster',
+    what:
+      lostPacks > 0 ? `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}` : null,
+    detail: fault ?? undefined,
+    costs: 'acknowledged records cannot be read, and no further snapshot is archived',
+    remedy: 'bring back the store or a scribe that has them, or trim the logs whose reads fail',
+  },
+];
+
 /** Whether the archive would go on as this worker's options say, if it led. */
 const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
   {
@@ -102,6 +154,14 @@ const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
     what: archive.isReadOnly && archive.setting !== null ? 'it may not write to the archive' : null,
     costs: 'while it leads, nothing is archived, and the scribes keep more log',
     remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
+  },
+  {
+    code: 'unreachable-archive',
+    severity: 'warning',
+    what: archive.reachError && archive.key !== 'missing' ? 'it cannot use the store of the archive' : null,
+    detail: archive.reachError ?? undefined,
+    costs: 'it could not archive if it led, it cannot read cold records, and no more records leave the scribes',
+    remedy: 'give it the mount, or the endpoint and credentials, that the leader has',
   },
   {
     code: 'other-archive',
@@ -132,10 +192,12 @@ export function describeArchive({ setting, wanted, refusal, isReadOnly, progress
   if (setting.tiering) parts.push('tiering');
   if (isReadOnly) parts.push('READ-ONLY');
   if (progress === undefined) return parts.join('; ');
-  const { index, lagMillis, gaps, lastError } = progress;
+  const { index, lagMillis, gaps, lastError, scrub } = progress;
   if (index !== null) parts.push(`through entry ${formatCount(index)}`);
   parts.push(lagMillis === 0 ? 'up to date' : `lags by ${formatSpan(lagMillis)}`);
   for (const { from, to } of gaps) parts.push(`LACKS entries ${formatCount(from)} to ${formatCount(to)}`);
+  if (scrub?.mended) parts.push(`${formatCounted(scrub.mended, 'object')} mended`);
+  if (scrub?.fault) parts.push(`${formatCounted(scrub.damaged + scrub.missing, 'object')} DAMAGED OR MISSING`);
   if (lastError !== null) parts.push(`FAILS: ${lastError}`);
   return parts.join('; ');
 }
@@ -154,5 +216,25 @@ export function archiveMetrics(progress: ArchiveProgress | undefined): readonly 
       progress === undefined ? [] : Number(progress.lastError !== null),
     ),
     gauge('scriptorium_archive_gaps', 'Ranges of entries that the archive lacks.', progress?.gaps.length ?? []),
+    counter(
+      'scriptorium_archive_scrubbed_objects_total',
+      'Objects that were read back and found good.',
+      progress?.scrub?.passed ?? [],
+    ),
+    counter(
+      'scriptorium_archive_mended_objects_total',
+      'Objects that were written again from the scribes.',
+      progress?.scrub?.mended ?? [],
+    ),
+    gauge(
+      'scriptorium_archive_damaged_objects',
+      'Damaged objects that cannot be mended.',
+      progress?.scrub?.damaged ?? [],
+    ),
+    gauge(
+      'scriptorium_archive_missing_objects',
+      'Missing objects that cannot be mended.',
+      progress?.scrub?.missing ?? [],
+    ),
   ];
 }

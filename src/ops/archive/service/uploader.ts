@@ -20,6 +20,7 @@ import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
 import type { ArchiveProgress } from './status.ts';
 import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
+import { Upkeep, type UpkeepParts } from './upkeep.ts';
 
 const POLL_MILLIS = 1000;
 /** A snapshot is costly, so one is ordered for the archive only so often. */
@@ -43,8 +44,10 @@ interface Run {
   readonly signal: AbortSignal;
 }
 
+type Readers = Pick<UpkeepParts, 'mayEvict' | 'suspects'>;
+
 export class Uploader {
-  /** Only its days of retention may change. */
+  /** Only its days of retention and its tiering may change. */
   setting: ArchiveSetting;
   readonly #worker: WorkerContext;
   readonly #own: OwnArchive;
@@ -52,8 +55,11 @@ export class Uploader {
   readonly #tail = new Tail(systemClock);
   readonly #scribes: StoredHistory;
   readonly #attempts: Attempts;
+  readonly #readers: Readers;
   #archive: Archive | null = null;
   #claim: Claim | null = null;
+  /** It outlasts the runs: packs must come back from an archive that cannot go on. */
+  #upkeep: Upkeep | null = null;
   /** The last entry that can be restored; null until the store has told. */
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
@@ -70,7 +76,8 @@ export class Uploader {
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #advanced: () => void = () => {};
 
-  constructor(worker: WorkerContext, setting: ArchiveSetting, own: OwnArchive) {
+  constructor(worker: WorkerContext, setting: ArchiveSetting, own: OwnArchive, readers: Readers) {
+    this.#readers = readers;
     this.setting = setting;
     this.#worker = worker;
     this.#own = own;
@@ -86,9 +93,10 @@ export class Uploader {
     return {
       index: this.#index,
       lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis ?? now)),
-      snapshotIndex: this.#snapshotIndex,
+      snapshotIndex: this.#upkeep?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
-      lastError: this.#attempts.error,
+      lastError: this.#attempts.error ?? this.#upkeep?.error ?? null,
+      ...(this.#upkeep && { scrub: this.#upkeep.figures }),
     };
   }
 
@@ -161,6 +169,18 @@ export class Uploader {
     const claim = this.#claim;
     this.#archive ??= open((key) => claim.beforeWrite(key));
     const archive = this.#archive;
+    this.#upkeep ??= new Upkeep({
+      worker,
+      archive,
+      setting: this.setting,
+      scribes: this.#scribes,
+      signal: this.#stopping.signal,
+      archivedIndex: () => this.#index ?? 0,
+      snapshotIndex: () => this.#snapshotIndex,
+      suspects: this.#readers.suspects,
+      // In another cluster's archive, retention would delete what this one has left there.
+      mayEvict: () => claim.beforeWrite().then(this.#readers.mayEvict, () => false),
+    });
     const end = await findEnd(archive, this.#index ?? (await this.#scribes.archivedIndex()), signal);
     await claim.take(end.id.index);
     this.#tail.skipThrough(end.id);
@@ -328,6 +348,7 @@ export class Uploader {
 
   async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
     const packs = await prerequisites.ofSnapshot(snapshot);
+    await this.#upkeep?.demandPacks(packs.live, snapshot.id.index);
     const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;

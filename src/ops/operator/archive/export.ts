@@ -15,11 +15,11 @@ import { sizeOf } from '../../../wire/blob.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, ArchivedSnapshot } from '../../archive/archive.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
+import { hasBundle } from '../../archive/reading.ts';
 import { checkStoreUrl } from '../../archive/store/open.ts';
 import type { Contacts } from '../control/members.ts';
 import { configurationOf, type NeededPacks, type PacksAt, takeSnapshot, withHeldPacks } from '../control/snapshots.ts';
 import { clustersAt, openOwnArchive } from './open.ts';
-import { hasBundle } from './reading.ts';
 import { lastListed } from './route.ts';
 import { verifyArchive } from './verify.ts';
 

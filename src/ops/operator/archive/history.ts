@@ -88,7 +88,12 @@ const reachOf = ({ start, segments }: Stretch): number =>
   coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
 
 /** Through the entry `end`, or to the first hole if that is infinite. It holds the names of one stretch at a time. */
-async function along(archive: Archive, name: SnapshotName | null, end: number, signal?: AbortSignal): Promise<History> {
+export async function along(
+  archive: Archive,
+  name: SnapshotName | null,
+  end: number,
+  signal?: AbortSignal,
+): Promise<History> {
   const start = name && (await archive.getSnapshot(name, signal));
   async function* batches(): AsyncGenerator<Batch, void> {
     let last = start?.snapshot.id ?? ORIGIN;

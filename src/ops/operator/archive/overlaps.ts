@@ -8,7 +8,7 @@ import { lastIndex } from '../../../core/types.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { keyOf, lastIn, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import type { Point, Restorable } from '../../archive/plan/spans.ts';
-import { orFault } from './reading.ts';
+import { orFault } from '../../archive/reading.ts';
 
 type Name = SegmentName | SnapshotName;
 

@@ -26,6 +26,7 @@ import type { SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
 import { coverAfter, endOf, type Point, type Stretch } from '../../archive/plan/spans.ts';
+import { checkedBundle, hasBundle, isFault, orFault, readAhead } from '../../archive/reading.ts';
 import {
   type ClusterFile,
   type FormatOptions,
@@ -35,7 +36,6 @@ import {
 } from '../files/cluster-file.ts';
 import { indexLeap, leapBatches, MIN_LEAP } from '../offline/index-leap.ts';
 import { type Home, NewScribes } from '../offline/new-scribes.ts';
-import { checkedBundle, hasBundle, isFault, orFault, readAhead } from './reading.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
@@ -43,6 +43,8 @@ export interface RestoreOptions {
   readonly until?: Until | undefined;
   /** Nothing expires and no timer fires in the new cluster until it is released. Only for the first host. */
   readonly hold?: boolean | undefined;
+  /** Goes on if packs are damaged or missing. Reads of their records may fail in the new cluster. */
+  readonly withoutLostPacks?: boolean | undefined;
   readonly format?: FormatOptions;
   /** The archive that the new cluster begins with. With tiering, it takes the packs if the disks are too small. Only for the first host. */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
@@ -64,6 +66,8 @@ export interface Restored {
   readonly snapshotIndex: number;
   /** The code in the restored history, oldest first. */
   readonly codes: readonly MachineCode[];
+  /** The ids of the packs that `withoutLostPacks` has left out. */
+  readonly lostPacks: readonly number[];
   /** Damaged or missing objects that the restore did without. */
   readonly warnings: readonly string[];
 }
@@ -194,6 +198,7 @@ async function spaceOfEach(homes: readonly Home[]): Promise<number> {
 class Copy {
   readonly #parts: Parts;
   readonly #packs = new Set<number>();
+  readonly #lostPacks = new Set<number>();
   readonly #codes = new Map<string, MachineCode>();
   readonly #signatures = new Map<string, string>();
   readonly #warnings: string[] = [];
@@ -224,6 +229,7 @@ class Copy {
       cluster,
       reached: { index: this.#last.index, millis: this.#millis },
       snapshotIndex: start?.index ?? 0,
+      lostPacks: [...this.#lostPacks],
       codes: [...this.#codes.values()],
       warnings: [...route.faults.map(({ message }) => `${message}; other objects had the same`), ...this.#warnings],
     };
@@ -281,7 +287,9 @@ class Copy {
     const [open, { own, signal }] = [this.#open, this.#parts.options];
     this.#open = null;
     if (open === null || this.#packs.has(open.id)) return;
-    await own?.archive.putPack(open.id, open.parts, signal);
+    // Zeros must not stand in for bodies that were lost.
+    if (this.#lostPacks.has(open.id) && open.parts[0]!.length > 0) return;
+    await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#packs.add(open.id);
   }
 
@@ -305,11 +313,19 @@ class Copy {
   }
 
   async #copyPack(id: number): Promise<undefined> {
-    if (this.#packs.has(id) || this.#isDead(id)) return;
+    if (this.#packs.has(id) || this.#lostPacks.has(id) || this.#isDead(id)) return;
     const { archive, scribes, options } = this.#parts;
     if (this.#isCold && options.own === undefined) return; // the first host has done it
-    const bytes = await archive.getPack(id, options.signal);
-    if (this.#isCold) await options.own?.archive.putPack(id, [bytes], options.signal);
+    const bytes = await orFault(archive.getPack(id, options.signal));
+    if (isFault(bytes)) {
+      if (bytes.code !== 'CORRUPT' && bytes.code !== 'RANGE_GONE') throw bytes;
+      if (options.withoutLostPacks !== true)
+        throw new ScriptoriumError(bytes.code, `${bytes.message} (--without-lost-packs restores all the rest)`);
+      this.#lostPacks.add(id);
+      this.#warnings.push(bytes.message);
+      return;
+    }
+    if (this.#isCold) await options.own?.archive.putOnlyCopy(id, [bytes], options.signal);
     else await scribes.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
     this.#packs.add(id);
   }

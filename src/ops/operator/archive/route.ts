@@ -11,8 +11,8 @@ import type { Segment } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { isUntil, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
 import type { Restorable, Stretch } from '../../archive/plan/spans.ts';
+import { orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
-import { orFault, readAhead } from './reading.ts';
 import { notRestorable } from './wording.ts';
 
 /** Gets the packs that some entries need. Resolves with the fault if one cannot be had. */

@@ -8,8 +8,8 @@ import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import { type Hole, holesOf, type Restorable, type Span, type Stretch, spansOf } from '../../archive/plan/spans.ts';
+import { checkedBundle, hasBundle, orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
-import { checkedBundle, hasBundle, orFault, readAhead } from './reading.ts';
 import { lastListed, missingPart } from './route.ts';
 
 export interface Verified {

@@ -8,8 +8,8 @@ import type { Segment } from '../../archive/format/contents.ts';
 import type { SegmentName, SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import { endOf, type Point } from '../../archive/plan/spans.ts';
+import { checkedBundle, orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from '../archive/overlaps.ts';
-import { checkedBundle, orFault, readAhead } from '../archive/reading.ts';
 
 export type Progress = (step: string, share: number) => void;
 

@@ -31,8 +31,8 @@ import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
 import { piecesOf } from '../../../wire/blob.ts';
 import { inOldestProtocol } from '../../../wire/protocols.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
+import { hasBundle } from '../../archive/reading.ts';
 import { openArchive, openOwnArchive } from '../archive/open.ts';
-import { hasBundle } from '../archive/reading.ts';
 import { goCold } from '../archive/restore.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
@@ -353,7 +353,7 @@ async function copyPacks({ history, plan, file, target, own, keyFile, coldThroug
   try {
     for (const [id, onDisks] of packs) {
       const bytes = (await history.archive?.pack(id)) ?? null;
-      if (bytes !== null && cold !== undefined && id <= coldThrough) await cold.putPack(id, [bytes]);
+      if (bytes !== null && cold !== undefined && id <= coldThrough) await cold.putOnlyCopy(id, [bytes]);
       else if (bytes !== null) await target.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
       else if (onDisks !== null) {
         // A block that none of the disks can read stays unreadable; the others are saved.

@@ -7,12 +7,16 @@ import type { Process } from './process.ts';
 /** The one URL that names another store than the cluster's archive. */
 export const EXPORT_URL = '/simulated/export';
 
+export const HARMS = ['lose', 'cut', 'damage'] as const;
+
 export class Bucket {
   readonly objects = new Map<string, Buffer>();
   maxDelayMillis = 40;
   /** The share of requests that fail. */
   failing = 0;
   puts = 0;
+  /** The name of a process whose requests are all refused. */
+  forbidden: string | null = null;
   /** True if each process that opens the store finds a folder of its own there. */
   isApart = false;
   readonly #own = new Map<Process, Map<string, Buffer>>();
@@ -22,6 +26,14 @@ export class Bucket {
   /** For the judge: it takes no time, and never fails. */
   readonly direct: Store = this.#store(async (work) => work());
 
+  harm(key: string, how: (typeof HARMS)[number]): void {
+    const bytes = Buffer.from(this.objects.get(key)!);
+    const middle = bytes.length >> 1;
+    bytes[middle]!++;
+    if (how === 'lose') this.objects.delete(key);
+    else this.objects.set(key, how === 'cut' ? bytes.subarray(0, middle) : bytes);
+  }
+
   storeOf(owner: Process): Store {
     const { world, random } = owner;
     if (this.isApart && !this.#own.has(owner)) this.#own.set(owner, new Map());
@@ -29,7 +41,7 @@ export class Bucket {
       <T>(work: () => T, signal?: AbortSignal) =>
         new Promise<T>((resolve, reject) => {
           const fail = (): void => reject(new ScriptoriumError('STORE_FAILED', 'the simulated store fails'));
-          if (signal?.aborted === true) return fail();
+          if (signal?.aborted === true || owner.name === this.forbidden) return fail();
           const fails = random.chance(this.failing);
           const arrives = !fails || (this.failing < 1 && random.chance(0.5));
           world.schedule.after(random.integer(1, this.maxDelayMillis), () => {

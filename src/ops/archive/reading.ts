@@ -1,10 +1,10 @@
 /** What all readers of an archive share: which errors are an object's fault, what an entry needs, and reading ahead. */
 
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { MachineCode } from '../../../core/types.ts';
-import { versionOf } from '../../../node/machine/code.ts';
-import { decodeBundle, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
-import type { Archive } from '../../archive/archive.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { MachineCode } from '../../core/types.ts';
+import { versionOf } from '../../node/machine/code.ts';
+import { decodeBundle, type StoredBundle } from '../../node/machine/programs/stored-bundle.ts';
+import type { Archive } from './archive.ts';
 
 /** An archive has a segment for each second, so the time of a request would otherwise decide how long reading takes. */
 const READ_AHEAD = 6;

@@ -1,0 +1,106 @@
+/** Writes objects of an archive again, from what the scribes still have. It deletes nothing. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
+import type { StoredHistory } from '../../../node/worker/service.ts';
+import { sizeOf } from '../../../wire/blob.ts';
+import { MAX_LATER_PACKS } from '../../../wire/pack.ts';
+import type { Archive } from '../archive.ts';
+import { MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotPacks } from '../format/contents.ts';
+import { type SegmentName, type SnapshotName, snapshotKey } from '../format/names.ts';
+import type { Hole } from '../plan/spans.ts';
+import { isFault, orFault } from '../reading.ts';
+
+/** A hole may be of any length, so it is filled with segments of about this size. */
+const FILL_BYTES = 16 * 1024 * 1024;
+
+const gone = (what: string): ScriptoriumError => new ScriptoriumError('RANGE_GONE', `no scribe has ${what}`);
+
+/** Each method rejects with RANGE_GONE if the scribes lack what it takes, and with their errors or the store's. */
+export class ArchiveRepair {
+  readonly #archive: Archive;
+  readonly #scribes: StoredHistory;
+  /** They are named where they belong, even if the archive has lost them too. */
+  readonly #livePacks: () => readonly number[];
+  readonly #signal: AbortSignal;
+
+  constructor(archive: Archive, scribes: StoredHistory, livePacks: () => readonly number[], signal: AbortSignal) {
+    this.#archive = archive;
+    this.#scribes = scribes;
+    this.#livePacks = livePacks;
+    this.#signal = signal;
+  }
+
+  /**
+   * A scribe that has missed the end of a pack cannot tell, and the others may have deleted theirs. So a copy must have the `bytes`
+   * that the state needs, or else as many as the object that it replaces.
+   */
+  async pack(id: number, bytes?: number): Promise<void> {
+    const parts = await (await this.#scribes.packReader())(id);
+    if (sizeOf(parts) < (bytes ?? (await this.#archive.packSize(id, this.#signal)) ?? 0))
+      throw gone(`all of pack ${id}`);
+    await this.#archive.putPack(id, parts, this.#signal);
+  }
+
+  async bundle(hash: string): Promise<void> {
+    const bundle = await this.#scribes.bundle(hash, this.#signal);
+    if (bundle === null) throw gone('a trusted copy of this code');
+    await this.#archive.putBundle(hash, bundle, this.#signal);
+  }
+
+  async snapshot(name: SnapshotName): Promise<void> {
+    const held = await this.#scribes.snapshots();
+    const snapshot = held.find((one) => snapshotKey(nameOfSnapshot(one)) === snapshotKey(name));
+    if (snapshot === undefined) throw gone('this snapshot any more');
+    const packs = await this.#packsAt(name.index);
+    await this.#archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, this.#signal), this.#signal);
+  }
+
+  /** The same entries get the same name, so this replaces the object. */
+  segment(name: SegmentName): Promise<void> {
+    return this.#log(name, MAX_CONTENT_BYTES.segment);
+  }
+
+  hole(hole: Hole): Promise<void> {
+    return this.#log(hole, FILL_BYTES);
+  }
+
+  async #log(range: Hole, maxBytes: number): Promise<void> {
+    for (let after = await this.#entryAt(range.firstIndex - 1); after.index < range.lastIndex; ) {
+      const batches = await this.#scribes.log(after, range.lastIndex, maxBytes, this.#signal);
+      const [first, last] = [after.index + 1, batches.at(-1)!];
+      after = { index: lastIndex(last), term: last.term };
+      // Which packs these entries commit was lost with them, so all are named that they may.
+      const { live } = await this.#packsAt(first - 1, after.index);
+      const packs = [...live.filter((id) => id < first).slice(-MAX_LATER_PACKS), ...live.filter((id) => id >= first)];
+      await this.#archive.putSegment({ batches, packs }, this.#signal);
+    }
+  }
+
+  async #entryAt(index: Index): Promise<EntryId> {
+    if (index === 0) return ORIGIN;
+    const batch = await this.#scribes.batchAt(index, this.#signal);
+    const term = batch?.term ?? (await this.#scribes.snapshots()).find(({ id }) => id.index === index)?.id.term;
+    if (term === undefined) throw gone('these entries any more');
+    return { index, term };
+  }
+
+  /** At least the packs that the states from `index` to `until` need: those of the last readable snapshot, and all since. */
+  async #packsAt(index: Index, until = index): Promise<SnapshotPacks> {
+    const lister = this.#archive.lister(this.#signal);
+    let known: SnapshotPacks = { through: 0, live: [] };
+    for await (const name of lister.snapshotsUntil({ index })) {
+      const head = await orFault(this.#archive.getSnapshot(name, this.#signal));
+      if (isFault(head)) continue;
+      if (name.index === until) return head.packs;
+      known = head.packs;
+      break;
+    }
+    const live = new Set([...known.live, ...this.#livePacks().filter((id) => id <= until)]);
+    for await (const { id } of lister.packs(known.through + 1)) {
+      if (id > until) break;
+      live.add(id);
+    }
+    return { through: known.through, live: [...live].sort((one, other) => one - other) };
+  }
+}

@@ -1,0 +1,271 @@
+/**
+ * Reads what an archive should have, since a name in a listing proves nothing. What is damaged or missing is written again
+ * from the scribes, and read once more. What cannot be is remembered.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { Index, MachineCode } from '../../../core/types.ts';
+import type { StoredHistory } from '../../../node/worker/service.ts';
+import { sizeOf } from '../../../wire/blob.ts';
+import { deadBy } from '../../../wire/pack.ts';
+import type { Archive } from '../archive.ts';
+import type { SnapshotHead } from '../format/contents.ts';
+import { damaged } from '../format/envelope.ts';
+import { bundleKey, keyOf, packKey, type SegmentName, type SnapshotName } from '../format/names.ts';
+import { firstOf } from '../lister.ts';
+import { DAY_MILLIS } from '../plan/retention.ts';
+import { coverAfter, type Hole, type Stretch } from '../plan/spans.ts';
+import { checkedBundle, hasBundle, isFault, orFault } from '../reading.ts';
+import { ArchiveRepair } from './repair.ts';
+
+/** Bounds the memory. Faults beyond it are found again by a later pass. */
+const MAX_FAULTS = 10_000;
+/** An object that fails so often while the store lists it is closed to this process, or lies on a bad disk. */
+const MAX_READS = 5;
+/** So many names are listed to see whether a hole is still there. */
+const MAX_NAMES = 1000;
+
+/** How a pass goes about its requests. */
+export interface Effort {
+  /** Called with the size of each piece that was read. The pass goes on when it resolves. */
+  spend(bytes: number): Promise<void>;
+  /** May repeat `work` until the store answers. */
+  retry<T>(work: () => Promise<T>): Promise<T>;
+}
+
+export const AT_ONCE: Effort = { spend: async () => {}, retry: (work) => work() };
+
+/** Something that the archive should have. */
+interface Item<Content> {
+  readonly kind: 'log' | 'snapshot' | 'pack' | 'bundle';
+  readonly key: string;
+  /** A restore that begins with a snapshot beyond this entry does without it. */
+  readonly neededAt: Index;
+  /** Its id, if it is a pack. */
+  readonly pack?: number;
+  read(effort: Effort): Promise<Content>;
+  mend(): Promise<void>;
+}
+
+export interface Fault extends Item<unknown> {
+  readonly isMissing: boolean;
+  /** What is wrong, and why it is not mended. */
+  readonly message: string;
+}
+
+export interface ScrubberParts {
+  readonly archive: Archive;
+  readonly scribes: StoredHistory;
+  readonly signal: AbortSignal;
+  /** The last entry that the cluster has archived. What lies beyond is being written, or is another cluster's. */
+  archivedIndex(): Index;
+  /** The sizes of the archived packs that the state needs now, as far as known. Passes leave these to the caller. */
+  livePacks(): ReadonlyMap<number, number | undefined>;
+  nowMillis(): number;
+  /** Told what was wrong with each object that is good again. */
+  mended(message: string): void;
+}
+
+/** Methods reject with STORE_FAILED, unless their `Effort` retries. They may run side by side. */
+export class Scrubber {
+  /** By key. The one that was tried longest ago comes first. */
+  readonly faults = new Map<string, Fault>();
+  /** Objects that were read whole and found good. */
+  passed = 0;
+  readonly #parts: ScrubberParts;
+  readonly #repair: ArchiveRepair;
+
+  constructor(parts: ScrubberParts) {
+    this.#parts = parts;
+    this.#repair = new ArchiveRepair(parts.archive, parts.scribes, () => [...parts.livePacks().keys()], parts.signal);
+  }
+
+  /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a stretch at a time. */
+  async *pass(
+    first: SnapshotName | null,
+    effort: Effort,
+    until = Number.POSITIVE_INFINITY,
+  ): AsyncGenerator<number, void> {
+    const { archive, signal, archivedIndex, livePacks } = this.#parts;
+    const [packs, bundles] = [new Set<number>(), new Set<string>()];
+    const needs = async (at: Index, ids: readonly number[], codes: readonly (MachineCode | null | undefined)[]) => {
+      for (const id of ids) {
+        if (!packs.has(id) && !livePacks().has(id)) await this.pack(id, effort, at);
+        packs.add(id);
+      }
+      for (const { hash } of codes.filter(hasBundle)) {
+        if (!bundles.has(hash)) await this.#bundle(hash, effort, at);
+        bundles.add(hash);
+      }
+    };
+    for (let start = first, end = Math.min(until, archivedIndex() + 1); (start?.index ?? 0) < end; ) {
+      const stretch = (await effort.retry(() => firstOf(archive.lister(signal).stretches(start))))!;
+      const [from, { next }] = [start?.index ?? 0, stretch];
+      let isDead = (_id: number): boolean => false;
+      await effort.spend(0);
+      for (const name of [...stretch.snapshots, ...stretch.incompleteSnapshots]) {
+        const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
+        if (head === null) continue;
+        await needs(name.index, head.packs.live, [head.snapshot.code]);
+        if (name === start) isDead = deadBy(head.packs);
+      }
+      for (const id of packs) if (isDead(id)) packs.delete(id);
+      for (const piece of logOf(stretch, this.#parts.nowMillis())) {
+        if (piece.lastIndex > archivedIndex()) continue;
+        if (!('lastMillis' in piece)) {
+          await this.#hole(piece, effort);
+          continue;
+        }
+        const segment = await this.#segment(piece, effort);
+        const codes = segment?.batches.map(({ swap }) => swap?.to) ?? [];
+        await needs(Math.max(from, piece.firstIndex - 1), segment?.packs.filter((id) => !isDead(id)) ?? [], codes);
+        yield piece.lastMillis;
+      }
+      if (next === null) return;
+      start = next;
+    }
+  }
+
+  /** Resolves with the archive's copy, mended if need be; with null if it has no good one. */
+  pack(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
+    const { archive, signal, livePacks } = this.#parts;
+    const [key, size] = [packKey(id), livePacks().get(id)];
+    const read = async ({ spend }: Effort): Promise<Uint8Array> => {
+      const bytes = await archive.getPack(id, signal);
+      await spend(bytes.length);
+      if (bytes.length < (size ?? 0)) throw damaged(key, `it ends before byte ${size}`);
+      return bytes;
+    };
+    return this.examine(
+      { kind: 'pack', key, pack: id, neededAt, read, mend: () => this.#repair.pack(id, size) },
+      effort,
+    );
+  }
+
+  /** Resolves with its content, mended if need be; with null if it is among the faults now, or is not needed any more. */
+  async examine<Content>(item: Item<Content>, effort: Effort): Promise<Content | null> {
+    const found = await this.#read(item, effort);
+    if (!isScriptoriumError(found)) return this.#settle(item, found);
+    await effort.spend(0);
+    if (await effort.retry(() => this.#isRetired(item))) return this.#settle(item, null);
+    let { message } = found;
+    // What has another key or format, or cannot be read at all, may be good. It is not overwritten.
+    if (found.code === 'CORRUPT' || found.code === 'RANGE_GONE') {
+      try {
+        await item.mend();
+        const content = await item.read(effort);
+        this.#parts.mended(message);
+        return this.#settle(item, content);
+      } catch (error) {
+        this.#parts.signal.throwIfAborted();
+        message += `; it is not mended: ${(error as Error).message}`;
+      }
+    }
+    const neededAt = Math.max(item.neededAt, this.faults.get(item.key)?.neededAt ?? 0);
+    this.faults.delete(item.key);
+    if (this.faults.size < MAX_FAULTS || this.isLive(item))
+      this.faults.set(item.key, { ...item, neededAt, isMissing: found.code === 'RANGE_GONE', message });
+    return null;
+  }
+
+  /** Whether it is a pack that the state needs now. */
+  isLive({ pack }: Pick<Fault, 'pack'>): boolean {
+    return pack !== undefined && this.#parts.livePacks().has(pack);
+  }
+
+  #settle<Content>({ key }: Item<unknown>, content: Content): Content {
+    this.faults.delete(key);
+    if (content !== null) this.passed++;
+    return content;
+  }
+
+  async #read<Content>(item: Item<Content>, effort: Effort): Promise<Content | ScriptoriumError> {
+    const { archive, signal } = this.#parts;
+    for (let reads = 1; ; reads++) {
+      try {
+        return await orFault(item.read(effort));
+      } catch (error) {
+        if (!isScriptoriumError(error) || error.code !== 'STORE_FAILED') throw error;
+        await effort.spend(0);
+        await effort.retry(() => firstOf(archive.lister(signal).bundles()));
+        if (reads === MAX_READS)
+          return new ScriptoriumError('STORE_FAILED', `${item.key} cannot be read: ${error.message}`);
+      }
+    }
+  }
+
+  /** Retention may run meanwhile. It first deletes what a restore can begin with, so all before the oldest of those is its work. */
+  async #isRetired(item: Item<unknown>): Promise<boolean> {
+    if (this.isLive(item)) return false;
+    const lister = this.#parts.archive.lister(this.#parts.signal);
+    if ((await firstOf(lister.segments()))?.firstIndex === 1) return false;
+    return item.neededAt < ((await firstOf(lister.snapshots()))?.index ?? 0);
+  }
+
+  #snapshot(name: SnapshotName, effort: Effort): Promise<SnapshotHead | null> {
+    const read = async ({ spend }: Effort): Promise<SnapshotHead> => {
+      const head = await this.#parts.archive.getSnapshot(name, this.#parts.signal);
+      for await (const block of head.blocks()) await spend(block.length);
+      return head;
+    };
+    const mend = () => this.#repair.snapshot(name);
+    return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, mend }, effort);
+  }
+
+  #segment(name: SegmentName, effort: Effort) {
+    const read = async ({ spend }: Effort) => {
+      const segment = await orFault(this.#parts.archive.getSegment(name, this.#parts.signal));
+      if (!isFault(segment)) await spend(sizeOf(segment.batches.map(({ bytes }) => bytes)));
+      else if (segment.code === 'RANGE_GONE' && (await this.#isCovered(name))) return null;
+      else throw segment;
+      return segment;
+    };
+    const mend = () => this.#repair.segment(name);
+    return this.examine({ kind: 'log', key: rangeOf(name), neededAt: name.lastIndex - 1, read, mend }, effort);
+  }
+
+  async #hole(hole: Hole, effort: Effort): Promise<void> {
+    const key = rangeOf(hole);
+    const read = async (): Promise<null> => {
+      if (await this.#isCovered(hole)) return null;
+      throw new ScriptoriumError('RANGE_GONE', `${key} are missing from the archive`);
+    };
+    await this.examine(
+      { kind: 'log', key, neededAt: hole.lastIndex - 1, read, mend: () => this.#repair.hole(hole) },
+      effort,
+    );
+  }
+
+  async #isCovered({ firstIndex, lastIndex }: Hole): Promise<boolean> {
+    const names: SegmentName[] = [];
+    for await (const name of this.#parts.archive.lister(this.#parts.signal).segments(firstIndex))
+      if (names.push(name) >= MAX_NAMES && name.firstIndex > lastIndex) break;
+    return (coverAfter(names, firstIndex - 1).at(-1)?.lastIndex ?? 0) >= lastIndex;
+  }
+
+  async #bundle(hash: string, effort: Effort, neededAt: Index): Promise<void> {
+    const read = async ({ spend }: Effort): Promise<void> =>
+      await spend((await checkedBundle(this.#parts.archive, hash, this.#parts.signal)).bytes.length);
+    await this.examine(
+      { kind: 'bundle', key: bundleKey(hash), neededAt, read, mend: () => this.#repair.bundle(hash) },
+      effort,
+    );
+  }
+}
+
+const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firstIndex} to ${lastIndex}`;
+
+/** The segments of a stretch and the holes between them, in order. */
+function* logOf({ start, next, segments }: Stretch, nowMillis: number): Generator<SegmentName | Hole, void> {
+  const [from, until] = [start?.index ?? 0, next?.index ?? Number.POSITIVE_INFINITY];
+  const own = segments.filter(({ firstIndex, lastIndex }) => lastIndex > from && firstIndex <= until);
+  let end = from;
+  for (const name of own.sort((one, other) => one.firstIndex - other.firstIndex)) {
+    if (name.firstIndex > end + 1) yield { firstIndex: end + 1, lastIndex: name.firstIndex - 1 };
+    yield name;
+    end = Math.max(end, name.lastIndex);
+  }
+  // A hole that ends at a snapshot is what a gap leaves, which is told for a day.
+  if (next !== null && end > 0 && end < until && nowMillis - next.millis < DAY_MILLIS)
+    yield { firstIndex: end + 1, lastIndex: until };
+}

@@ -1,0 +1,120 @@
+/**
+ * Whether every worker can use the archive. A path or a bucket's name may mean another store on each host, and credentials and keys
+ * may differ. So each worker that follows leaves a mark and tries a read, and the leader looks for the marks in its own store.
+ */
+
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
+import type { ArchiveSetting } from '../../../core/types.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import type { WorkerContext } from '../../../node/worker/service.ts';
+import type { Archive } from '../archive.ts';
+import { markKey, packKey } from '../format/names.ts';
+import type { OwnArchive } from './open.ts';
+import { archiveFigures } from './status.ts';
+
+const POLL_MILLIS = 2000;
+/** A worker that has just started, or has just led, needs a moment for its mark, and any request may fail once. */
+const GRACE_POLLS = 3;
+
+export class Reach {
+  /** Whether this worker's last try as a follower has succeeded. */
+  isProven = false;
+  readonly #worker: WorkerContext;
+  readonly #own: OwnArchive;
+  readonly #open: (setting: ArchiveSetting) => Archive;
+  readonly #task: PeriodicTask;
+  #why: string | null = null;
+  #polls = 0;
+  #url: string | undefined;
+  #doubtedSince = Infinity;
+
+  constructor(worker: WorkerContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
+    this.#worker = worker;
+    this.#own = own;
+    this.#open = open;
+    this.#task = periodicJob(worker.troubles, 'the reach of the archive cannot be checked', POLL_MILLIS, () =>
+      this.#poll(),
+    );
+  }
+
+  /** What has lasted: why this follower cannot use the archive, or whose marks this leader misses. */
+  get error(): string | null {
+    return this.#polls >= GRACE_POLLS ? this.#why : null;
+  }
+
+  /**
+   * At the leader: whether each worker that a scribe knows of reads this very store. Silence is no proof. Rejects with STORE_FAILED
+   * once the doubt has lasted.
+   */
+  async check(setting: ArchiveSetting): Promise<boolean> {
+    const { scribeStatuses, workerId } = this.#worker;
+    const [scribes, followers] = await Promise.all([scribeStatuses(), this.#followers()]);
+    const answering = new Set([workerId, ...followers.map((one) => one.workerId)]);
+    const doubtful = [
+      ...followers.filter((one) => archiveFigures(one)?.isReachable !== true),
+      ...scribes.flatMap(({ workers }) => workers).filter((one) => !answering.has(one.workerId)),
+    ];
+    const names = [...new Set(doubtful.map((one) => one.workerId))].join(', ');
+    const why =
+      names === '' ? await this.#whyApart(setting, followers) : `it is not known that ${names} can read the archive`;
+    this.#doubtedSince = why === null ? Infinity : Math.min(this.#doubtedSince, systemClock.now());
+    if (systemClock.now() - this.#doubtedSince < GRACE_POLLS * POLL_MILLIS) return why === null;
+    throw new ScriptoriumError('STORE_FAILED', `no pack leaves the scribes: ${why}`);
+  }
+
+  /** A worker that begins to follow does not wait for the next poll, since full disks may wait for its proof. */
+  changed(): void {
+    const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
+    if (url === this.#url) return;
+    [this.#url, this.isProven] = [url, false];
+    if (url !== undefined) void this.#poll();
+  }
+
+  stop(): void {
+    this.#task.stop();
+  }
+
+  async #followers(): Promise<readonly WorkerStatus[]> {
+    return (await this.#worker.followers()).map(({ status }) => status);
+  }
+
+  async #whyApart(setting: ArchiveSetting, followers: readonly WorkerStatus[]): Promise<string | null> {
+    const apart: string[] = [];
+    for (const { incarnation, workerId } of followers)
+      if (!(await this.#open(setting).has(markKey(incarnation), this.#worker.signal))) apart.push(workerId);
+    if (apart.length === 0) return null;
+    const [other, remedy] = setting.url.startsWith('/')
+      ? ['folder', 'mount one share on all workers, or use s3://']
+      : ['bucket', 'give all workers the same endpoint'];
+    return `${setting.url} is another ${other} for ${apart.join(', ')}; ${remedy}`;
+  }
+
+  async #poll(): Promise<void> {
+    const [{ archive: setting }, leads] = [this.#worker.configuration(), this.#worker.isLeader()];
+    if (setting === undefined) this.#why = null;
+    else if (leads) {
+      // The others report themselves, and a store that fails here is the uploader's to report.
+      const marking = (await this.#followers()).filter((one) => archiveFigures(one)?.isReachable);
+      this.#why = await this.#whyApart(setting, marking).catch(() => null);
+    } else
+      this.#why = await this.#tryStore(setting).then(
+        () => null,
+        (error: Error) => error.message,
+      );
+    this.isProven = setting !== undefined && !leads && !this.#own.isReadOnly && this.#why === null;
+    this.#polls = this.#why === null ? 0 : this.#polls + 1;
+  }
+
+  async #tryStore(setting: ArchiveSetting): Promise<void> {
+    const { configuration, livePacks, incarnation, signal } = this.#worker;
+    const archive = this.#open(setting);
+    if (!(await archive.has(markKey(incarnation), signal)) && !this.#own.isReadOnly)
+      await archive.putMark(incarnation, signal);
+    // What another worker has written may be closed to this one, although its own mark is not.
+    const pack = configuration().coldThrough ?? (setting.tiering ? (await livePacks(0))?.live[0] : undefined);
+    if (pack !== undefined) await archive.has(packKey(pack), signal);
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * The leader's part in moving packs between the scribes and the archive. Each scribe says how much it wants to be rid of, or would
+ * take back. The leader does what scribes cannot, since they have neither credentials nor key: it proves the archive's copy, anew
+ * for each deletion, and brings back what no scribe has. It keeps nothing that matters.
+ */
+
+import { allEnded, Semaphore } from '../../../base/concurrency.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { isStable } from '../../../core/membership.ts';
+import type { ArchiveSetting } from '../../../core/types.ts';
+import { storageOf } from '../../../net/rpc/objects.ts';
+import type { LivePacks, PackHolder, StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import { packKey } from '../format/names.ts';
+import type { Scrubber } from '../scrub/scrubber.ts';
+
+/** A large backlog moves in steps, so that space comes back soon, and no proof is old when a scribe acts on it. */
+const STEP = { packs: 64, bytes: 256 * 1024 * 1024 };
+/** Each is in memory twice. */
+const PROOFS_AT_ONCE = 2;
+
+export interface TieringParts {
+  readonly worker: WorkerContext;
+  readonly setting: ArchiveSetting;
+  readonly scribes: StoredHistory;
+  readonly scrubber: Scrubber;
+  readonly signal: AbortSignal;
+  /** Whether the archive is this cluster's, and every worker can read it. It may reject with the reason why not. */
+  mayEvict(): Promise<boolean>;
+}
+
+/** One look at the scribes' packs, and what follows from it. */
+export class TieringRound {
+  readonly #parts: TieringParts;
+  readonly #catalog: LivePacks;
+  readonly #archived: ReadonlyMap<number, unknown>;
+  readonly #holders: readonly PackHolder[];
+  readonly #coldThrough: number;
+  /** Oldest first. */
+  readonly #live: readonly number[];
+  /** One pack or scribe that fails must not hold up the others. */
+  readonly #errors: unknown[] = [];
+  #hasMoved = false;
+
+  /** `archived`: the live packs that the archive should have. */
+  constructor(
+    parts: TieringParts,
+    catalog: LivePacks,
+    archived: ReadonlyMap<number, unknown>,
+    holders: readonly PackHolder[],
+  ) {
+    this.#parts = parts;
+    this.#catalog = catalog;
+    this.#archived = archived;
+    this.#holders = holders;
+    this.#coldThrough = parts.worker.configuration().coldThrough ?? 0;
+    this.#live = catalog.live.toSorted((one, other) => one - other);
+  }
+
+  /** Resolves with whether packs have come back, so that more may. Rejects with the first error, after doing what it can. */
+  async run(): Promise<boolean> {
+    const crowded = this.#holders.filter(({ status }) => (status.packs.excessBytes ?? 0) > 0);
+    await this.#attempt(crowded.length > 0 ? this.#evict(crowded) : this.#lowerMark());
+    await this.#bringBack();
+    if (this.#errors.length > 0) throw this.#errors[0];
+    return this.#hasMoved;
+  }
+
+  async #evict(crowded: readonly PackHolder[]): Promise<void> {
+    const { worker, scribes, mayEvict } = this.#parts;
+    if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
+    const isWarm = (id: number): boolean => id > this.#coldThrough;
+    const end = Math.min(
+      ...this.#catalog.open.filter(isWarm),
+      this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,
+    );
+    const wishes = new Map(crowded.map((holder) => [holder, this.#oldestOn(holder, end)]));
+    const wished = new Set([...wishes.values()].flat());
+    if (wished.size === 0 || !(await mayEvict())) return;
+    const last = Math.max(...wished);
+    // The mark speaks for all packs below it, also for those that these scribes lack.
+    const due = this.#live
+      .filter((id) => wished.has(id) || (isWarm(id) && id < last))
+      .slice(0, crowded.length * STEP.packs);
+    const [proven, turns, read] = [new Set<number>(), new Semaphore(PROOFS_AT_ONCE), await scribes.packReader()];
+    await allEnded(
+      due.map((id) => this.#attempt(turns.run(1, () => this.#prove(id, read)).then(() => proven.add(id)))),
+    );
+    const unproven = due.find((id) => isWarm(id) && !proven.has(id)) ?? Infinity;
+    const through = Math.max(this.#coldThrough, ...due.filter((id) => id < unproven));
+    if (!(await this.#mark(through))) return;
+    const mayGo = (id: number): boolean => id <= through && proven.has(id);
+    await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
+  }
+
+  #oldestOn({ packs, status }: PackHolder, end: number): readonly number[] {
+    const ids: number[] = [];
+    let bytes = Math.min(status.packs.excessBytes ?? 0, STEP.bytes);
+    for (const id of this.#live) {
+      if (id >= end || bytes <= 0 || ids.length === STEP.packs) break;
+      if (!packs.has(id) || (id <= this.#coldThrough && this.#faultOf(id) !== undefined)) continue;
+      ids.push(id);
+      bytes -= packs.get(id)!.size;
+    }
+    return ids;
+  }
+
+  /** Checksums show that an object is as it was written. Only comparing shows that it is this pack. */
+  async #prove(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
+    const stored = await this.#parts.scrubber.pack(id);
+    if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `pack ${id} is not archived`);
+    if (this.#copiesOf(id) === 0) return;
+    let rest = stored;
+    for (const part of await read(id)) {
+      // A scribe fills its last block with zeros.
+      if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
+        throw new ScriptoriumError(
+          'CORRUPT',
+          `${packKey(id)} in the archive has other bytes than on the scribes; unless a copy of this cluster needs it, delete it there, and it is written again`,
+        );
+      rest = rest.subarray(part.length);
+    }
+  }
+
+  /** What one scribe has whole, the others fetch from it. The newest come first, since they are read most. */
+  async #bringBack(): Promise<void> {
+    const spare = new Map(this.#holders.map((holder) => [holder, holder.status.packs.spareBytes ?? 0]));
+    let { packs, bytes } = STEP;
+    for (const id of this.#live.toReversed()) {
+      if (!this.#archived.has(id) || this.#copiesOf(id) > 0 || this.#faultOf(id) !== undefined) continue;
+      const takers = [...spare.keys()].filter(
+        (holder) => id > this.#coldThrough || holder.packs.has(id) || spare.get(holder)! >= this.#sizeOf(id),
+      );
+      const stored = takers.length === 0 ? null : await this.#parts.scrubber.pack(id);
+      if (stored === null) continue;
+      const give = async (holder: PackHolder): Promise<void> => {
+        spare.set(holder, spare.get(holder)! - stored.length);
+        if (await this.#attempt(holder.store(id, stored))) this.#hasMoved = true;
+        else spare.delete(holder);
+      };
+      await allEnded(takers.map(give));
+      bytes -= stored.length;
+      if (--packs === 0 || bytes <= 0) return;
+    }
+  }
+
+  /** Every scribe must keep what is not cold. So with tiering the mark waits for all, and without it for a quorum. */
+  async #lowerMark(): Promise<void> {
+    const configuration = this.#parts.worker.configuration();
+    const votes = ({ status }: PackHolder) =>
+      configuration.scribes.some((one) => one.storageUuid === status.storageUuid);
+    if (!isStable(configuration) || !this.#holders.every(votes)) return;
+    const needed = configuration.archive?.tiering ? configuration.scribes.length : storageOf(configuration).quorum;
+    const cold = this.#live.filter((id) => id <= this.#coldThrough);
+    const through = cold.findLast((id) => this.#copiesOf(id) < needed) ?? 0;
+    if (through !== cold.at(-1)) await this.#mark(through);
+  }
+
+  /** The log takes one configuration at a time. Resolves with false if this one must wait for the next round. */
+  async #mark(through: number): Promise<boolean> {
+    const { worker, setting, signal } = this.#parts;
+    signal.throwIfAborted();
+    if (through === 0 && this.#coldThrough === 0) return false;
+    // Even the same mark is asked for, since the answer shows that it is committed.
+    return await worker.markCold(setting, through).then(
+      () => true,
+      (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),
+    );
+  }
+
+  #copiesOf(id: number): number {
+    const copies = this.#holders.map(({ packs }) => packs.get(id));
+    return copies.filter((copy) => copy?.isWhole === true && copy.size >= this.#sizeOf(id)).length;
+  }
+
+  #sizeOf(id: number): number {
+    return this.#catalog.sizes?.get(id) ?? 1;
+  }
+
+  #faultOf(id: number): string | undefined {
+    return this.#parts.scrubber.faults.get(packKey(id))?.message;
+  }
+
+  async #attempt(work: Promise<unknown>): Promise<boolean> {
+    try {
+      await work;
+      return true;
+    } catch (error) {
+      this.#errors.push(error);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,59 @@
+/** Mends a whole archive at once from the scribes of its running cluster. The leader does the same, but slowly. */
+
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { membersOf } from '../../../core/quorum.ts';
+import { storageOf } from '../../../net/rpc/objects.ts';
+import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
+import type { Archive } from '../../archive/archive.ts';
+import { AT_ONCE, Scrubber } from '../../archive/scrub/scrubber.ts';
+import { archiveFigures } from '../../archive/service/status.ts';
+import { type Contacts, findLeader } from '../control/members.ts';
+
+/**
+ * Resolves with what was wrong with each object that is good again. Rejects with NO_LEADER, STORE_FAILED, and with CHANGE_REFUSED
+ * if the cluster does not write to the archive; what was mended by then stays so.
+ */
+export async function mendArchive(
+  archive: Archive,
+  contacts: Contacts,
+  progress?: (step: string, share: number) => void,
+): Promise<readonly string[]> {
+  const { status } = await findLeader(contacts);
+  const { configuration } = status;
+  const index = archiveFigures(status)?.progress?.index ?? null;
+  // A copy of the cluster must not put its objects into the original's archive.
+  if (index === null)
+    throw new ScriptoriumError(
+      'CHANGE_REFUSED',
+      'nothing was mended, since the leader does not write to this archive; `status` says why',
+    );
+  const members = {
+    memberAddresses: membersOf(configuration).map(({ address }) => address),
+    voterAddresses: storageOf(configuration).scribes,
+  };
+  const [ending, mended, now] = [new AbortController(), [] as string[], systemClock.wallMillis()];
+  const { signal } = ending;
+  const scrubber = new Scrubber({
+    archive,
+    scribes: new HistoryOnScribes(
+      { access: contacts, members, configuration: () => configuration, lastBody: () => null },
+      signal,
+    ),
+    signal,
+    archivedIndex: () => index,
+    livePacks: () => new Map(),
+    nowMillis: () => now,
+    mended: (message) => mended.push(message),
+  });
+  try {
+    let start: number | undefined;
+    for await (const millis of scrubber.pass(null, AT_ONCE)) {
+      start ??= millis;
+      progress?.('mending the archive', Math.min(1, (millis - start) / Math.max(1, now - start)));
+    }
+    return mended;
+  } finally {
+    ending.abort();
+  }
+}

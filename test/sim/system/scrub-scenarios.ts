@@ -1,0 +1,235 @@
+/** A store loses, cuts, damages and forbids. The archive is judged by what the store holds, and the scribes by their disks. */
+
+import { Archive } from '../../../src/ops/archive/archive.ts';
+import { isFault, orFault } from '../../../src/ops/archive/reading.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
+import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
+import { demand } from '../violation.ts';
+import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
+import type { Scribe } from './cluster.ts';
+import { HARMS } from './edges/store.ts';
+import { LogWitness } from './log-witness.ts';
+import { PROGRESS, rotAt, type Scene, snapshot } from './stage.ts';
+import { Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+const KIBIBYTE = 1024;
+const RECORDS = 48;
+const recordOf = (index: number): Buffer => Buffer.alloc(8 * KIBIBYTE, `${index};`);
+const succeeds = (call: Promise<unknown>): Promise<boolean> =>
+  call.then(
+    () => true,
+    () => false,
+  );
+
+function toolsOf({ world, cluster }: Scene) {
+  const archive = new Archive(world.bucket.direct, cluster.file.clusterId);
+  const progress = () => archiveFigures(leaderOf(cluster))?.progress;
+  const soon = async (invariant: string, what: string, holds: () => boolean | Promise<boolean>): Promise<void> => {
+    demand(await world.until(60_000, holds, 1000), invariant, () => `not so: ${what}; ${JSON.stringify(progress())}`);
+    world.note(what);
+  };
+  return {
+    archive,
+    progress,
+    soon,
+    keysIn: (folder: string) => [...world.bucket.objects.keys()].filter((key) => key.includes(`/${folder}/`)).sort(),
+    isWhole: async () => (await verifyArchive(archive)).isWhole,
+    level: () => soon('archive-stalls', 'all is archived', () => progress()?.lagMillis === 0),
+    told: (code: string) =>
+      soon('healthy-while-archive-fails', code, async () => (await cluster.findings()).includes(code)),
+    restartWorkers(): void {
+      for (const worker of cluster.workers) cluster.kill(worker);
+      cluster.startAll();
+    },
+  };
+}
+
+/** A cluster with one log in a few packs, and an archive without tiering. */
+async function startWithPacks(world: World, minWorkers: number) {
+  const scene = await start(
+    world,
+    (cluster) => {
+      const options = { packing: { packBytes: 64 * KIBIBYTE, packMillis: 500 } };
+      cluster.workerOptions = {
+        archive: ARCHIVE,
+        machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+      };
+    },
+    minWorkers,
+  );
+  const { cluster } = scene;
+  const tools = toolsOf(scene);
+  const log = (await new LogWitness(cluster).connect('user')).log('orders');
+  const filesOn = (scribe: Scribe) =>
+    [...cluster.diskOf(scribe).blobs.files].filter(([name]) => typeof idOfFile(name) === 'number');
+  return {
+    ...scene,
+    ...tools,
+    log,
+    filesOn,
+    held: () => cluster.scribes.map((scribe) => filesOn(scribe).length),
+    async write(): Promise<void> {
+      for (let index = 1; index <= RECORDS; index++) await log.append(recordOf(index));
+      await world.sleep(3000);
+      await tools.level();
+    },
+    async read(): Promise<void> {
+      let index = 0;
+      for await (const { bytes } of log.read())
+        demand(recordOf(++index).equals(bytes), 'record-changed', () => `${index}`);
+      demand(index === RECORDS, 'record-lost', () => `the log ends at ${index}`);
+    },
+  };
+}
+
+/** Disks fill and empty. A scribe gives a pack up only if it may, must, and the store's copy is good just then. */
+export async function tiering(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 2);
+  const { cluster, random, archive, soon, told, held, keysIn, progress } = stage;
+  const { bucket } = world;
+  const squeeze = (...scribes: Scribe[]): void => {
+    for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
+      disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
+  };
+  const stays = async (counts: readonly number[], why: string): Promise<void> => {
+    const hasChanged = await world.until(7000, () => `${held()}` !== `${counts}`);
+    demand(!hasChanged, 'copy-given-up', () => `${why}, yet the scribes have ${held()} packs`);
+  };
+  await stage.write();
+  const admin = await cluster.connect('admin');
+  const [all = 0] = held();
+  const first = Math.min(...stage.filesOn(cluster.scribes[0]!).map(([name]) => Number(idOfFile(name))));
+  const firstKey = keysIn('packs').find((key) => Number(key.slice(-16)) === first)!;
+
+  bucket.forbidden = cluster.workers.find(({ node }) => node?.status().role !== 'leader')!.name;
+  squeeze(cluster.scribes[2]!);
+  await told('unreachable-archive');
+  await admin.changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
+  await stays([all, all, all], 'a worker cannot read the store');
+
+  await archive.putPack(first, [Buffer.alloc((await archive.getPack(first)).length)]);
+  bucket.forbidden = null;
+  await stays([all, all, all], 'the store has other bytes');
+  bucket.harm(firstKey, random.pick(HARMS));
+  await soon('no-way-out', 'only the full scribe has given its packs up', () => `${held()}` === `${[all, all, 0]}`);
+
+  // The log calls these packs cold by now, and that must not be taken for proof.
+  bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
+  for (const key of keysIn('packs')) bucket.stored(key);
+  squeeze(...cluster.scribes);
+  await stays([all, all, 0], 'the store spoils all packs');
+  await told('damaged-archive');
+  bucket.stored = () => {};
+  await soon('no-way-out', 'all have given their packs up', () => Math.max(...held()) === 0);
+
+  const copy = bucket.objects.get(firstKey)!;
+  bucket.harm(firstKey, random.pick(HARMS));
+  demand(!(await succeeds(stage.read())), 'record-changed', () => 'a lost pack was read');
+  await told('lost-pack');
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
+  const snapshots = keysIn('snapshots').length;
+  await stage.log.setRetention({});
+  await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  await world.sleep(4000);
+  demand(keysIn('snapshots').length === snapshots, 'not-archived', () => 'a snapshot is archived without its pack');
+  const turnOff = () => succeeds(admin.changeMembers({ kind: 'archive', archive: null }));
+  demand(!(await turnOff()), 'copy-given-up', () => 'the archive is off before all packs are back');
+
+  bucket.objects.set(firstKey, copy);
+  await soon(
+    'archive-stalls',
+    'the snapshot is archived',
+    () => keysIn('snapshots').length > snapshots && progress()?.scrub?.lostPacks === 0,
+  );
+  await soon('no-way-out', 'the archive is off', turnOff);
+  demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
+  bucket.objects.clear();
+  await stage.read();
+}
+
+/** Without tiering, the archive and the scribes mend each other's packs, and a full disk sends none away. */
+export async function mendedPacks(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 1);
+  const { cluster, random, archive, soon, held, keysIn } = stage;
+  const { bucket } = world;
+  // The power fails while a store that writes in place has half a pack.
+  bucket.stored = (cut) => {
+    if (!cut.includes('/packs/')) return;
+    bucket.harm(cut, 'cut');
+    stage.restartWorkers();
+    const id = Number(cut.slice(-16));
+    bucket.stored = () =>
+      world.spawn(async () => {
+        if (!isFault(await orFault(archive.getPack(id)))) return;
+        for await (const name of archive.lister().segments())
+          demand(
+            !(await archive.getSegment(name)).packs.includes(id),
+            'not-archived',
+            () => `half of pack ${id} counts`,
+          );
+      });
+  };
+  await stage.write();
+  bucket.stored = () => {};
+
+  const [before, disk] = [`${held()}`, cluster.diskOf(cluster.scribes[0]!)];
+  disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
+  const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
+  for (const key of keysIn('packs')) if (ids.includes(Number(key.slice(-16)))) bucket.harm(key, random.pick(HARMS));
+  await world.sleep(3000);
+  await soon('never-mended', 'the archive is whole', stage.isWhole);
+  demand(`${held()}` === before, 'copy-given-up', () => `without tiering the scribes have ${held()} packs`);
+  disk.capacityBytes = 2 ** 40;
+
+  for (const [, file] of cluster.scribes.flatMap(stage.filesOn)) rotAt(file, 100);
+  await stage.read();
+  await soon('never-mended', 'the scribes are whole', () =>
+    cluster.scribes.flatMap(stage.filesOn).every(([, file]) => !file.isCorrupt),
+  );
+}
+
+/** Log, snapshots and code are mended while the scribes have them. After that, the loss is told, and a snapshot covers it. */
+export async function mendedHistory(world: World): Promise<void> {
+  const scene = await start(world);
+  const { cluster, random } = scene;
+  const { archive, soon, told, level, keysIn, isWhole, progress } = toolsOf(scene);
+  const witness = new Witness(cluster);
+  witness.commandBytes = 100;
+  const writeAround = async (meanwhile: () => Promise<unknown>): Promise<void> => {
+    witness.write();
+    await witness.demandWrites(5, PROGRESS);
+    await world.sleep(2000);
+    await meanwhile();
+    await world.sleep(3000);
+    await witness.rest();
+    await level();
+  };
+  await writeAround(() => snapshot(scene));
+  await soon('never-mended', 'a pass has begun', () => (progress()?.scrub?.passed ?? 0) > 0);
+  demand(progress()?.scrub?.mended === 0, 'idle-uploads', () => 'a good object was written again');
+  // The loss of the newest objects is that of `archiveLosses`.
+  for (const key of [...keysIn('log').slice(1, -1), ...keysIn('parts'), ...keysIn('bundles')])
+    world.bucket.harm(key, random.pick(HARMS));
+  for (const key of keysIn('snapshots')) world.bucket.harm(key, 'damage');
+  await soon(
+    'never-mended',
+    'the archive is whole',
+    async () => (await isWhole()) && progress()?.scrub?.fault === null,
+  );
+
+  // The scribes drop the log up to a snapshot, which lies in the middle of a segment.
+  const leader = () => cluster.workers.find(({ node }) => node?.status().role === 'leader')!.node!;
+  await writeAround(() => leader().takeSnapshot({ compact: true }));
+  await soon('log-unbounded', 'the log is dropped', () =>
+    cluster.scribes.every(({ node }) => node?.status().logStart.index === progress()?.snapshotIndex),
+  );
+  for (const key of keysIn('log')) world.bucket.harm(key, 'damage');
+  await told('damaged-archive');
+  await soon(
+    'never-mended',
+    'the newest entry can be restored',
+    async () => (await verifyArchive(archive)).spans.at(-1)?.last.index === leaderOf(cluster)?.commitIndex,
+  );
+}
