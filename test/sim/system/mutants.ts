@@ -155,7 +155,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
       {
         file: 'ops/operator/archive/restore.js',
         find: 'indexLeap(millis, cluster.createdMillis)',
-        replace: '0',
+        replace: '1',
       },
     ],
   },
