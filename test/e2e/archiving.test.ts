@@ -18,6 +18,7 @@ import { operate, succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { listingOf } from '../ops/archive/listing.ts';
 import { damage, filesOf } from '../ops/operator/archive/archived.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
@@ -106,7 +107,9 @@ async function archiveOf(
       const archive = new Archive(openStore(url), cluster.clusterId);
       await live(cluster, archive);
       const end = await commitIndexOf(cluster);
-      await until('the archive', async () => (await archive.list()).segments.find(({ lastIndex }) => lastIndex >= end));
+      await until('the archive', async () =>
+        (await listingOf(archive)).segments.find(({ lastIndex }) => lastIndex >= end),
+      );
       const verified = await operate(cluster, 'archive', 'verify');
       assert.match(verified, /can be restored: from entry 1 /);
     },
@@ -188,14 +191,14 @@ test('named logs, whose records are in packs, with expiry held', async () => {
   let [index, firstPack] = [0, ''];
   const url = await archiveOf(options, (cluster, archive) =>
     withLog(cluster, async (log) => {
-      const packs = async (): Promise<number> => (await archive.list()).packs.size;
+      const packs = async (): Promise<number> => (await listingOf(archive)).packs.size;
       for (const half of [records.slice(0, 150), records.slice(150)]) {
         const before = await packs();
         for (const record of half) await log.append(Buffer.from(record));
         await until('a pack in the archive', async () => (await packs()) > before || undefined);
         if (before > 0) continue;
         await operate(cluster, 'snapshot', 'take');
-        await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
+        await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
       }
       rmSync(filesOf(archive, 'packs')[0]!);
       assert.match(await operate(cluster, 'archive', 'verify', '--mend'), /the archive is whole/);
@@ -238,7 +241,7 @@ test('the Redis engine, where a transaction that spans entries is there whole or
     const redis = await RedisClient.connect(cluster.workers[0]!.redis);
     await redis.call('SET', 'first', '1');
     await operate(cluster, 'snapshot', 'take');
-    await until('the snapshot in the archive', async () => (await archive.list()).snapshots[0]);
+    await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
     for (const words of [
       ['SET', 'second', '2'],
       ['MULTI'],

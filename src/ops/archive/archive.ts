@@ -28,17 +28,10 @@ import {
 import { BLOCK_BYTES, contentSize, damaged, Envelope, HEAD_BYTES, storedSize } from './format/envelope.ts';
 import type { ArchiveKey } from './format/key.ts';
 import {
-  before,
   bundleKey,
   CLAIM_KEY,
-  FOLDERS,
   markKey,
   packKey,
-  parseBundleKey,
-  parsePackKey,
-  parsePartKey,
-  parseSegmentKey,
-  parseSnapshotKey,
   partKey,
   pointerKeys,
   type SegmentName,
@@ -48,8 +41,8 @@ import {
   uploadOf,
 } from './format/names.ts';
 import { Lister } from './lister.ts';
-import type { Listing, Restorable } from './plan/spans.ts';
-import { type ByteRange, type List, type Store, type StoredObject, UNFINISHED } from './store/store.ts';
+import type { Restorable } from './plan/spans.ts';
+import type { ByteRange, Store } from './store/store.ts';
 
 /** Enough for the segment, the packs and the part of a snapshot that a busy leader puts at a time. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
@@ -96,11 +89,6 @@ export class Archive {
         yield { ...object, key: object.key.slice(prefix.length) };
     }
     return new Lister(list, this.#key !== null);
-  }
-
-  /** It costs the archive's age, in requests and in memory: use `lister`. */
-  list(options: ListOptions = {}): Promise<Listing> {
-    return readListing(this.lister(options.signal).objects, this.#key !== null, options);
   }
 
   /** Rejects with WRONG_KEY unless the newest segment, or else snapshot, of `listing` was written with this archive's key. */
@@ -298,64 +286,4 @@ export class Archive {
   #path(key: string): string {
     return `${this.clusterId}/${key}`;
   }
-}
-
-/** Bounds the memory of a listing. At one segment a second, these are 115 days. */
-const MAX_OBJECTS = 10_000_000;
-
-export interface ListOptions {
-  /** Leaves out segments that end before this entry. `newestSnapshot`: those that the newest snapshot replaces. */
-  readonly fromIndex?: number | 'newestSnapshot';
-  /** Ends the list of segments with the first that ends after this entry. */
-  readonly untilIndex?: number;
-  readonly signal?: AbortSignal | undefined;
-}
-
-/**
- * Finds out what an archive has, from names and sizes alone; unknown names are left alone. Lists in the reverse of the order of
- * writing, so whatever a listed object needs is listed too, while a writer goes on.
- */
-async function readListing(list: List, isSealed: boolean, options: ListOptions): Promise<Listing> {
-  const unfinished: StoredObject[] = [];
-  let count = 0;
-  async function* parsed<T>(folder: string, parse: (key: string) => T | null, startAfter?: string) {
-    for await (const object of list(folder, startAfter)) {
-      if (++count > MAX_OBJECTS) throw new ScriptoriumError('TOO_LARGE', `the archive has over ${MAX_OBJECTS} objects`);
-      const name = parse(object.key);
-      if (name !== null) yield { name, ...object };
-      else if (object.key.endsWith(UNFINISHED)) unfinished.push(object);
-    }
-  }
-
-  const heads: SnapshotName[] = [];
-  for await (const { name } of parsed(FOLDERS.snapshots, parseSnapshotKey)) heads.push(name);
-  const uploads = new Map<string, { keys: string[]; writtenMillis: number }>();
-  for await (const { name, key, writtenMillis } of parsed(FOLDERS.parts, parsePartKey)) {
-    const upload = uploads.get(name.upload) ?? { keys: [], writtenMillis };
-    upload.keys.push(key);
-    upload.writtenMillis = Math.max(upload.writtenMillis, writtenMillis);
-    uploads.set(name.upload, upload);
-  }
-  const isComplete = (name: SnapshotName): boolean => {
-    const { keys = [] } = uploads.get(uploadOf(name)) ?? {};
-    // Keys are sorted, so none is missing if the last that is needed is in its place.
-    return name.parts === 0 || keys[name.parts - 1] === partKey(uploadOf(name), name.parts - 1);
-  };
-  const snapshots = heads.filter(isComplete);
-
-  const { fromIndex = 0, untilIndex = Number.POSITIVE_INFINITY } = options;
-  const from = fromIndex === 'newestSnapshot' ? (snapshots.at(-1)?.index ?? 0) + 1 : fromIndex;
-  const segments: SegmentName[] = [];
-  for await (const { name } of parsed(FOLDERS.segments, parseSegmentKey, before(FOLDERS.segments, from))) {
-    segments.push(name);
-    if (name.lastIndex > untilIndex) break;
-  }
-
-  const bundles = new Set<string>();
-  for await (const { name } of parsed(FOLDERS.bundles, parseBundleKey)) bundles.add(name);
-  const packs = new Map<number, number>();
-  for await (const { name, bytes } of parsed(FOLDERS.packs, parsePackKey))
-    packs.set(name, contentSize(bytes, isSealed));
-  const incompleteSnapshots = heads.filter((name) => !isComplete(name));
-  return { segments, snapshots, incompleteSnapshots, uploads, bundles, packs, unfinished };
 }

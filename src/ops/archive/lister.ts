@@ -29,7 +29,7 @@ const MAX_SEGMENTS = 10_000_000;
  * Segments sort by their ends, so a long one stands behind short ones that begin later. So many names beyond the end of a
  * stretch are looked at: a few for what two leaders have both written, and at a hole as many as one segment may replace.
  */
-const LOOK_AHEAD = { usually: 16, atHole: 100_000 };
+const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
 /** What a bucket lists in one request. */
 const PAGE_NAMES = 1000;
@@ -142,8 +142,8 @@ export class Lister {
       held = held.filter(({ lastIndex }) => lastIndex >= from);
       // A snapshot is written after its log, so the log is listed after the snapshot.
       log.refresh();
-      await readOn(LOOK_AHEAD.usually);
-      if ((coverAfter(held, from).at(-1)?.lastIndex ?? from) < end) await readOn(LOOK_AHEAD.atHole);
+      await readOn(NAMES_AHEAD.usually);
+      if ((coverAfter(held, from).at(-1)?.lastIndex ?? from) < end) await readOn(NAMES_AHEAD.atHole);
       yield { start, next, ...snapshots, segments: held.filter(({ firstIndex }) => firstIndex <= end + 1) };
       if (next === null) return;
       start = next;

@@ -15,6 +15,7 @@ import { ROOT } from '../../harness/root.ts';
 import { bitFlips, prefixes } from '../../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from '../operator/snapshot-sources.ts';
 import { batchesOf, CLUSTER, KEY, temporaryArchive } from './archives.ts';
+import { listingOf } from './listing.ts';
 
 const HASH = 'ffeeddccbbaa99887766554433221100';
 const BUNDLE = { meta: Buffer.from(HASH, 'hex'), bytes: Buffer.from('{"text":""}') };
@@ -31,7 +32,7 @@ async function putSamples(archive: Archive): Promise<void> {
 }
 
 async function checkSamples(archive: Archive): Promise<void> {
-  const { segments, snapshots, bundles, packs } = await archive.list();
+  const { segments, snapshots, bundles, packs } = await listingOf(archive);
   assert.deepEqual([[...bundles], [...packs]], [[HASH], [[7, 7]]]);
   assert.deepEqual(segments, [{ firstIndex: 1, lastIndex: 2, firstMillis: 1000, lastMillis: 2000 }]);
   const { batches, packs: listed } = await archive.getSegment(segments[0]!);
@@ -137,7 +138,7 @@ test('a wrong key, a missing key and a needless key are named as such by every r
     const made = temporaryArchive(written);
     await putSamples(made.archive);
     const archive = new Archive(openStore(made.folder), CLUSTER, given);
-    const listing = await archive.list();
+    const listing = await listingOf(archive);
     await made.archive.checkKey(listing);
     const reads = [archive.checkKey(listing), archive.getSegment(listing.segments[0]!), archive.readPack(7, 0, 1)];
     await Promise.all(reads.map((read) => assert.rejects(read, { code: 'WRONG_KEY', message: new RegExp(message) })));
@@ -185,14 +186,14 @@ test('a snapshot goes in parts, and is listed only while it has them all', async
     [...blocks, ...blocks],
   ]) {
     await assert.rejects(archive.putSnapshot(head, sourceOf({}, wrong).blocks()), { code: 'BAD_SNAPSHOT' });
-    assert.deepEqual((await archive.list()).snapshots, []);
+    assert.deepEqual((await listingOf(archive)).snapshots, []);
   }
   const name = await archive.putSnapshot(head, source.blocks());
-  assert.deepEqual([name.parts, (await archive.list()).snapshots], [3, [name]]);
+  assert.deepEqual([name.parts, (await listingOf(archive)).snapshots], [3, [name]]);
   const read = await archive.getSnapshot(name);
   assert.deepEqual(await allOf(read), Buffer.concat(blocks));
   rmSync(made.pathOf(made.names().filter((key) => key.startsWith('parts/'))[1]!));
-  const { snapshots, incompleteSnapshots } = await archive.list();
+  const { snapshots, incompleteSnapshots } = await listingOf(archive);
   assert.deepEqual([snapshots, incompleteSnapshots], [[], [name]]);
   await assert.rejects(allOf(read), { code: 'RANGE_GONE', message: /parts\/.*01 is missing/ });
 });

@@ -23,6 +23,7 @@ import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { sourceOf } from '../operator/snapshot-sources.ts';
 import { batchesOf, temporaryArchive } from './archives.ts';
+import { listingOf } from './listing.ts';
 
 const END = 24;
 const RUNS = { numRuns: budget(300, 20_000) };
@@ -205,7 +206,7 @@ async function fill(archive: Archive) {
 }
 
 async function summaryOf(archive: Archive) {
-  const listing = await archive.list();
+  const listing = await listingOf(archive);
   assert.deepEqual(holesOf(listing), []);
   const spans = spansOf(listing).map(({ first, last }) => [first.index, last.index]);
   return { spans, packs: [...listing.packs.keys()], uploads: listing.uploads.size };

@@ -11,6 +11,7 @@ import { markKey } from '../../../src/ops/archive/format/names.ts';
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { coverAfter, holesOf, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
 import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { LogWitness } from './log-witness.ts';
@@ -25,7 +26,8 @@ export const archiveOf = ({ world, cluster }: Scene): Archive =>
   new Archive(world.bucket.direct, cluster.file.clusterId);
 export const leaderOf = ({ workers }: Cluster) =>
   workers.map(({ node }) => node?.status()).find((it) => it?.role === 'leader');
-const endOf = async (scene: Scene): Promise<number> => spansOf(await archiveOf(scene).list()).at(-1)?.last.index ?? 0;
+const endOf = async (scene: Scene): Promise<number> =>
+  spansOf(await listingOf(archiveOf(scene))).at(-1)?.last.index ?? 0;
 
 export async function start(
   world: World,
@@ -45,7 +47,7 @@ export async function start(
 export function demandNoHoles(scene: Scene): void {
   scene.world.bucket.stored = (key) =>
     scene.world.spawn(async () => {
-      const holes = holesOf(await archiveOf(scene).list());
+      const holes = holesOf(await listingOf(archiveOf(scene)));
       demand(holes.length === 0, 'hole-in-archive', () => `after ${key}: ${JSON.stringify(holes)}`);
     });
 }
@@ -89,7 +91,7 @@ async function demandMarks(scene: Scene): Promise<void> {
 /** The batches after an entry, each with the packs that its segment names. */
 async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[Batch, readonly number[]], void> {
   let last = index;
-  for (const name of coverAfter((await archive.list()).segments, index)) {
+  for (const name of coverAfter((await listingOf(archive)).segments, index)) {
     const { batches, packs } = await archive.getSegment(name);
     for (const batch of batches) {
       if (batch.firstIndex <= last) continue;
@@ -112,7 +114,7 @@ export async function demandCommands(scene: Scene, { told, commandBytes }: Witne
       () => `entry ${one.index}`,
     );
   }
-  const { snapshots, bundles } = await archive.list();
+  const { snapshots, bundles } = await listingOf(archive);
   const codes = batches.flatMap(({ swap }) => swap?.to ?? []);
   for (const name of snapshots) {
     const { snapshot, blocks } = await archive.getSnapshot(name);
@@ -179,7 +181,7 @@ export async function archiveGaps(world: World): Promise<void> {
   });
   await witness.rest();
   await demandLevel(stage);
-  const spans = spansOf(await archiveOf(stage).list());
+  const spans = spansOf(await listingOf(archiveOf(stage)));
   await demandCommands(stage, witness, spans.at(-1)!.first.index);
   await witness.judge();
   const gaps = () => JSON.stringify(archiveFigures(leaderOf(cluster))?.progress?.gaps);
@@ -236,7 +238,7 @@ export async function archiveRetention(world: World): Promise<void> {
     world.leaptMillis += DAY_MILLIS;
     if (day < 4) cluster.startAll();
   }
-  const spans = spansOf(await archiveOf(scene).list());
+  const spans = spansOf(await listingOf(archiveOf(scene)));
   const { index } = spans[0]!.first;
   demand(spans.length === 1 && index < firstOfDay[3]!, 'not-archived', () => JSON.stringify(spans));
   demand(index >= firstOfDay[1]! - 1, 'archive-unbounded', () => `it begins at ${index}; days began at ${firstOfDay}`);
@@ -271,7 +273,7 @@ export async function archivedPacks(world: World): Promise<void> {
 
 /** Replays the archive, and asks the state which packs it needs after each batch. Resolves with their number at the end. */
 async function demandPacks(archive: Archive): Promise<number> {
-  const { snapshots, packs: stored } = await archive.list();
+  const { snapshots, packs: stored } = await listingOf(archive);
   const machine = createNamedLogs();
   const runner = new Runner(machine, new CrashLocation());
   let [run, before] = [0, [] as readonly number[]];

@@ -272,7 +272,7 @@ export const HISTORY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'rivalWriters',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#lookAt', replace: 'false' }],
+    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#scanAt', replace: 'false' }],
   },
   {
     name: 'readers do not compare objects that overlap',

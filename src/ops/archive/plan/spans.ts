@@ -18,17 +18,6 @@ export interface Stretch extends Restorable {
   readonly incompleteSnapshots: readonly SnapshotName[];
 }
 
-export interface Listing extends Restorable {
-  /** Snapshots of which a part is gone. */
-  readonly incompleteSnapshots: readonly SnapshotName[];
-  /** The parts of snapshots by `uploadOf`, also of those that are still being written, and when the newest was written. */
-  readonly uploads: ReadonlyMap<string, { readonly keys: readonly string[]; readonly writtenMillis: number }>;
-  readonly bundles: ReadonlySet<string>;
-  /** The size of each pack by its id. */
-  readonly packs: ReadonlyMap<number, number>;
-  readonly unfinished: readonly { readonly key: string; readonly writtenMillis: number }[];
-}
-
 /** The state after the entry `index`, which has the time `millis`. */
 export interface Point {
   readonly index: number;

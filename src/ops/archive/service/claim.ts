@@ -27,9 +27,9 @@ import { sleep } from './attempts.ts';
 export const CLAIM_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
 /** Longer than the wait, so that of two rivals one gets through. */
 const REFUSED_MILLIS = 5000;
-const LOOK_MILLIS = 5000;
-/** A large folder is slow to list. Looking takes at most this share of the time. */
-const LOOK_SHARE = 0.02;
+const SCAN_MILLIS = 5000;
+/** A large folder is slow to list. Scanning takes at most this share of the time. */
+const SCAN_SHARE = 0.02;
 /** Histories that have parted never meet again, so the newest objects tell. */
 const COMPARED_OBJECTS = 4;
 
@@ -59,9 +59,9 @@ export class Claim {
   #wasRefused = false;
   #trustedUntil = Number.NEGATIVE_INFINITY;
   #confirming: Promise<void> | null = null;
-  #lookAt = 0;
-  /** Where the next look begins, and the one after it. They overlap, since another writer may lag. */
-  #lookFrom: [Index, Index] = [0, 0];
+  #scanAt = 0;
+  /** Where the next scan begins, and the one after it. They overlap, since another writer may lag. */
+  #scanFrom: [Index, Index] = [0, 0];
   /** The keys from there on that this leader has written or compared, each with its last entry. */
   readonly #known = new Map<string, Index>();
   /** An object of another history. It counts while it is there, also when the log that disproved it is dropped. */
@@ -80,8 +80,8 @@ export class Claim {
   /** `end`: the last entry in the archive. Rejects with WRONG_CLUSTER if another cluster writes there, or has. */
   async take(end: Index): Promise<void> {
     if (this.#wasRefused) await sleep(REFUSED_MILLIS, this.#signal);
-    this.#lookFrom = [end, end];
-    await this.#look();
+    this.#scanFrom = [end, end];
+    await this.#scan();
     // A write of the last leader may arrive late, and look like an answer.
     this.#isHeld ||= (await this.#ask()) || (await this.#askAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with this id writes to the archive');
@@ -106,8 +106,8 @@ export class Claim {
   }
 
   /** The holder calls it now and then, for writers that have not asked. Rejects like `take`. */
-  async lookIfDue(): Promise<void> {
-    if (systemClock.now() >= this.#lookAt) await this.#look();
+  async scanIfDue(): Promise<void> {
+    if (systemClock.now() >= this.#scanAt) await this.#scan();
   }
 
   /** Spares the next leader the wait. */
@@ -123,13 +123,13 @@ export class Claim {
     await this.#archive.putClaim(incarnation);
     if (holder === '' && !this.#wasRefused) return true;
     await sleep(CLAIM_MILLIS.wait, this.#signal);
-    await this.#look();
+    await this.#scan();
     return [incarnation, ''].includes(await this.#holder());
   }
 
   async #askAgain(): Promise<boolean> {
     await sleep(CLAIM_MILLIS.wait, this.#signal);
-    await this.#look();
+    await this.#scan();
     return await this.#ask();
   }
 
@@ -137,7 +137,7 @@ export class Claim {
     const { incarnation, logger } = this.#worker;
     const askedAt = systemClock.now();
     const holder = await this.#holder();
-    if (holder !== incarnation || this.#foreign !== null) await this.#look();
+    if (holder !== incarnation || this.#foreign !== null) await this.#scan();
     if (holder !== incarnation && this.#isHeld) {
       await this.#archive.putClaim(incarnation);
       if (holder !== '') {
@@ -159,7 +159,7 @@ export class Claim {
     }
   }
 
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     if (this.#foreign !== null && !(await this.#archive.has(keyOf(this.#foreign)))) this.#foreign = null;
     const found = this.#foreign ?? (await this.#findForeign());
     if (found === null) return;
@@ -170,7 +170,7 @@ export class Claim {
   }
 
   async #findForeign(): Promise<Name | null> {
-    const [lister, [from, next], startedAt] = [this.#archive.lister(), this.#lookFrom, systemClock.now()];
+    const [lister, [from, next], startedAt] = [this.#archive.lister(), this.#scanFrom, systemClock.now()];
     for (const names of [lister.segments(from), lister.snapshots(from)]) {
       const unknown: Name[] = [];
       for await (const name of names)
@@ -187,8 +187,8 @@ export class Claim {
       if (index < next) this.#known.delete(key);
       end = Math.max(end, index);
     }
-    this.#lookFrom = [next, end];
-    this.#lookAt = startedAt + Math.max(LOOK_MILLIS, (systemClock.now() - startedAt) / LOOK_SHARE);
+    this.#scanFrom = [next, end];
+    this.#scanAt = startedAt + Math.max(SCAN_MILLIS, (systemClock.now() - startedAt) / SCAN_SHARE);
     return null;
   }
 

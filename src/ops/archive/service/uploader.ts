@@ -303,7 +303,7 @@ export class Uploader {
     const claim = this.#claim!;
     return await Promise.all([
       repeat('claim', () => claim.confirm()),
-      repeat('looking for other writers', () => claim.lookIfDue()),
+      repeat('looking for other writers', () => claim.scanIfDue()),
     ]);
   }
 

@@ -148,7 +148,7 @@ async function putBundle(
 
 /** Rejects with BAD_OPTION if the archive has no snapshot, and as `Archive.getSnapshot` does. */
 export async function newestSnapshot(archive: Archive): Promise<ArchivedSnapshot> {
-  const name = (await archive.list({ fromIndex: 'newestSnapshot' })).snapshots.at(-1);
-  if (name === undefined) throw new ScriptoriumError('BAD_OPTION', `${archive.url} has no whole snapshot`);
+  const name = await archive.lister().startFor();
+  if (name === null) throw new ScriptoriumError('BAD_OPTION', `${archive.url} has no whole snapshot`);
   return await archive.getSnapshot(name);
 }

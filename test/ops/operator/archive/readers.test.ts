@@ -12,6 +12,7 @@ import { replay } from '../../../../src/ops/operator/control/replay.ts';
 import { makeCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { listingOf } from '../../archive/listing.ts';
 import { damage, FORMAT, filesOf, LIST, newCluster, startCluster } from './archived.ts';
 
 test('readers of a cluster that has dropped its log', async (context) => {
@@ -20,7 +21,7 @@ test('readers of a cluster that has dropped its log', async (context) => {
   const { where, scribe, worker, write } = await startCluster(context, cluster, root, { archive: { url } });
   const archive = new Archive(openStore(url), cluster.clusterId);
   const archived = (index: number) =>
-    until('the archive', async () => (await archive.list()).segments.find(({ lastIndex }) => lastIndex >= index));
+    until('the archive', async () => (await listingOf(archive)).segments.find(({ lastIndex }) => lastIndex >= index));
   const a = await write('a');
   await archived(a);
   const b = await write('b');

@@ -16,6 +16,7 @@ import { withDirectoryHistory } from '../../../../src/ops/operator/control/log-s
 import { firstEntry, readClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { encodeSkipBatch } from '../../../../src/wire/batch/batch.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { listingOf } from '../../archive/listing.ts';
 import { archivedCluster, damage, FORMAT, filesOf, restore, startCluster } from './archived.ts';
 
 /** Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. */
@@ -134,7 +135,7 @@ test('restoring', async (context) => {
       [
         /packs\/0+1 is missing/,
         async (other) =>
-          other.putSegment({ ...(await other.getSegment((await other.list()).segments[1]!)), packs: [1] }),
+          other.putSegment({ ...(await other.getSegment((await listingOf(other)).segments[1]!)), packs: [1] }),
       ],
     ];
     for (const [named, harm] of cases) {
@@ -170,7 +171,7 @@ test('restoring', async (context) => {
 
   await context.test('takes the entries of a damaged segment from another that has them', async () => {
     const other = copy();
-    const { batches } = await other.getSegment((await other.list()).segments[0]!);
+    const { batches } = await other.getSegment((await listingOf(other)).segments[0]!);
     damage(filesOf(other, 'log')[0]!);
     await other.putSegment({ batches: batches.slice(0, -1), packs: [] });
     assert.equal((await restore(other, { until: { index: a - 1 } })).reached.index, a - 1);

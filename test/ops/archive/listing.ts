@@ -1,0 +1,25 @@
+/** All names in a small archive at once. */
+import type { Archive } from '../../../src/ops/archive/archive.ts';
+import { FOLDERS, parsePartKey, type SnapshotName } from '../../../src/ops/archive/format/names.ts';
+
+async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const found: T[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+/** In the reverse of the order of writing, so whatever a listed object needs is listed too, while a writer goes on. */
+export async function listingOf(archive: Archive) {
+  const lister = archive.lister();
+  const [snapshots, incompleteSnapshots] = [[] as SnapshotName[], [] as SnapshotName[]];
+  for await (const name of lister.snapshots())
+    ((await lister.hasAllParts(name)) ? snapshots : incompleteSnapshots).push(name);
+  return {
+    snapshots,
+    incompleteSnapshots,
+    uploads: new Set((await all(lister.objects(FOLDERS.parts))).flatMap(({ key }) => parsePartKey(key)?.upload ?? [])),
+    segments: await all(lister.segments()),
+    bundles: new Set(await all(lister.bundles())),
+    packs: new Map((await all(lister.packs())).map(({ id, bytes }) => [id, bytes])),
+  };
+}
