@@ -23,7 +23,7 @@ export async function mendArchive(
   const { configuration } = status;
   const index = archiveFigures(status)?.progress?.index ?? null;
   // A copy of the cluster must not put its objects into the original's archive.
-  if (index === null)
+  if (index === null || (await archive.getClaim()) !== status.incarnation)
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
       'nothing was mended, since the leader does not write to this archive; `status` says why',
