@@ -31,6 +31,7 @@ export interface Questions {
     readonly url: string;
     readonly keyFile: string | undefined;
     readonly home: Home;
+    readonly hold: boolean;
   }): Promise<Restored>;
 }
 

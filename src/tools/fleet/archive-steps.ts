@@ -7,7 +7,7 @@ import type { Questions } from './agent.ts';
 export const emptyStart: Questions['emptyStart'] = ({ url, confirmed }) =>
   whyNotEmptyStart(url, confirmed, 'fleet up --from');
 
-export const restore: Questions['restore'] = async ({ url, keyFile, home }) => {
+export const restore: Questions['restore'] = async ({ url, keyFile, home, hold }) => {
   const cluster = await readClusterFile('cluster.json');
   let shown = '';
   const progress = (step: string, share: number): void => {
@@ -16,5 +16,5 @@ export const restore: Questions['restore'] = async ({ url, keyFile, home }) => {
     shown = line;
   };
   const place = { url, clusterId: cluster.restored?.clusterId, keyFile };
-  return await withArchive(place, (archive) => restoreFromArchive(archive, cluster, [home], { progress }));
+  return await withArchive(place, (archive) => restoreFromArchive(archive, cluster, [home], { progress, hold }));
 };

@@ -32,6 +32,8 @@ export interface FleetFile {
   readonly sshConfiguration: string | null;
   /** The archive that its cluster begins with, if any. */
   readonly from?: string;
+  /** Whether that restore holds expiry and timers. */
+  readonly hold?: boolean;
   readonly hosts: readonly HostEntry[];
 }
 

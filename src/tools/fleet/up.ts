@@ -49,6 +49,8 @@ export interface UpOptions {
   readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
   /** The archive to restore, as the hosts reach it. */
   readonly from: string | undefined;
+  /** Whether that restore holds expiry and timers. */
+  readonly hold: boolean;
   /** The clusters in the workers' archive beside which a new one may begin empty. */
   readonly startEmptyBeside: readonly string[];
   /** Hosts whose scribes have lost their journals, and shall get new ones. */
@@ -74,6 +76,7 @@ async function plan({
   addresses,
   sshConfiguration,
   from,
+  hold,
 }: UpOptions): Promise<FleetFile> {
   if (hosts.length === 0 || directory === undefined) throw badOption('a new fleet needs --ssh and --dir');
   if (addresses.length > 0 && addresses.length !== hosts.length) throw badOption('--addresses needs one for each host');
@@ -90,6 +93,7 @@ async function plan({
     port: port ?? DEFAULT_PORT,
     sshConfiguration: sshConfiguration ?? null,
     ...(from !== undefined && { from }),
+    ...(hold && { hold }),
     hosts: hosts.map((name, at) => ({ name, address: addresses[at] ?? '', listen: '', user: '', usesSystemd: false })),
   };
 }
@@ -103,6 +107,7 @@ function assertSame(file: FleetFile, options: UpOptions): void {
     ['--addresses', options.addresses, file.hosts.map(({ address }) => address)],
     ['--ssh-config', options.sshConfiguration, file.sshConfiguration ?? 'unset'],
     ['--from', options.from, file.from ?? 'unset'],
+    ['--hold', options.hold || undefined, file.hold ?? 'unset'],
   ] as const)
     if (String(given ?? '') !== '' && String(given) !== String(known))
       throw badOption(`${fleetFileIn(options.home)} is of a fleet with ${flag} ${known}: --out-dir makes another one`);
@@ -257,7 +262,7 @@ async function restoreScribes(
     const { cluster, reached, warnings } = await ask(
       host,
       'restore',
-      { url, keyFile, home: { scribeId, directory } },
+      { url, keyFile, home: { scribeId, directory }, hold: fleet.file.hold === true },
       { onLine },
     );
     for (const warning of warnings) progress(host, `warning: ${warning}`);

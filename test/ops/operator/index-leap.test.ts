@@ -1,7 +1,7 @@
 /** Ids of epochs and fences come from indexes, so two restores of one backup must not go on at the same one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { indexLeap } from '../../../src/ops/operator/offline/index-leap.ts';
+import { indexLeap, MIN_LEAP } from '../../../src/ops/operator/offline/index-leap.ts';
 
 const WRITTEN = Date.UTC(2030, 0);
 const [BEHIND, FAR_AHEAD] = [Date.UTC(2029, 0), Date.UTC(2035, 0)];
@@ -12,5 +12,5 @@ test('two restores leap differently, also by a clock that is behind the log or y
 
 test('a later restore leaps further', () => {
   const leaps = [BEHIND, WRITTEN, WRITTEN + 1, FAR_AHEAD].map((now) => indexLeap(WRITTEN, now));
-  assert.ok(leaps.every((leap, at) => leap > (leaps[at - 1] ?? 2 ** 30)));
+  assert.ok(leaps.every((leap, at) => leap > (leaps[at - 1] ?? MIN_LEAP - 1)));
 });

@@ -8,6 +8,7 @@ import type { RecordId } from '../../../src/logs.ts';
 import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
+import type { Scribe } from './cluster.ts';
 import { ALARMS, type alarmsIn } from './edges/alarms.ts';
 import { Process } from './edges/process.ts';
 import type { SystemMutant } from './mutants.ts';
@@ -82,6 +83,20 @@ async function restoreTo(scene: Scene, user: User, { clusterId, index }: Restore
   return next;
 }
 
+/** Goes on with what one disk has, and with a hold. */
+async function recoverFrom(scene: Scene, user: User, survivor: Scribe): Promise<User> {
+  const { world, cluster } = scene;
+  user.process.kill();
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  const { planRecovery, recover } = cluster.operator.load('ops/operator/offline/unsafe-recovery.js');
+  const plan = await planRecovery([cluster.directoryOf(survivor)], false, { archiveUrl: null });
+  cluster.file = await recover(plan, '/simulated/recovered', false, { hold: true });
+  cluster.scribes.splice(0, cluster.scribes.length, survivor);
+  world.disks.set(cluster.directoryOf(survivor), world.disks.get(`/simulated/recovered/${survivor.name}`)!);
+  cluster.startAll();
+  return await startUser(scene);
+}
+
 async function rebuildFromSnapshot(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   demand(await world.until(30_000, () => snapshot(scene)), PROGRESS, () => 'no snapshot');
@@ -131,11 +146,11 @@ async function takeStep({ cluster }: Scene, { logs, http, send }: User, before: 
   };
 }
 
-/** False if the call is refused with this code. */
-const passes = (call: Promise<unknown>, code: string): Promise<boolean> =>
+/** False if the call is refused with one of these codes. */
+const passes = (call: Promise<unknown>, ...codes: string[]): Promise<boolean> =>
   call.then(
     () => true,
-    (error: ScriptoriumError) => (error.code === code ? false : Promise.reject(error)),
+    (error: ScriptoriumError) => (codes.includes(error.code) ? false : Promise.reject(error)),
   );
 
 /** What a step has given out holds if and only if the step is part of this history; some of it only while it is the last. */
@@ -150,7 +165,11 @@ async function judgeStep({ logs, http, send }: User, history: readonly Step[], s
     expect('the event id', isKept, (await statusOf('?offset=-1&live=sse', { 'last-event-id': offset })) === 200);
     expect('the ETag', isLast, (await statusOf('', { 'if-none-match': tag })) === 304);
     if (!isLast) expect('If-Match', false, (await http('POST', log, { 'if-match': tag }, 'stale')).status < 400);
-    expect('the record id', isKept, await passes(logs.log(log).read({ after: record }).next(), 'LOG_DELETED'));
+    expect(
+      'the record id',
+      isKept,
+      await passes(logs.log(log).read({ after: record }).next(), 'LOG_DELETED', 'BEYOND_TAIL'),
+    );
     const moving = logs.log('cursors').setCursor(log, record.index, { basedOn: record });
     expect('the cursor', isKept, await passes(moving, 'LOG_DELETED'));
   }
@@ -162,7 +181,7 @@ async function judgeStep({ logs, http, send }: User, history: readonly Step[], s
     expect('the producer', false, (await http('POST', 'early', producer(sequence), 'stale')).status < 400);
 }
 
-/** Two restores to one moment of one archive, and restores of these. All histories have the same records at the same indexes. */
+/** Two restores to one moment of one archive, restores of these, and a recovery. All histories have the same records at the same indexes. */
 export async function epochs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = {
@@ -200,6 +219,16 @@ export async function epochs(world: World): Promise<void> {
   const untouched = await goOnFrom(chosen);
   await goOnFrom(random.pick(steps.slice(4)));
   await goOnFrom(chosen, untouched);
+
+  const [survivor, kept] = [random.pick(cluster.scribes), history];
+  const hasAll = () => survivor.node?.status().commitIndex === leaderOf(cluster)?.commitIndex;
+  demand(await world.until(30_000, hasAll), PROGRESS, () => `${survivor.name} lags`);
+  cluster.kill(survivor);
+  await write(1);
+  user = await recoverFrom(scene, user, survivor);
+  history = kept;
+  await write(1);
+  demand(await user.logs.releaseHold(), 'hold-untold', () => 'the recovery has held nothing');
 }
 
 /** Records, a stream and a timer are long overdue when they are restored. They stay through all faults, until the release. */
@@ -290,8 +319,15 @@ export const EPOCH_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'a restore of a restore forgets the earlier epochs',
     ...inEpochs,
-    caughtBy: 'position-refused',
     patches: [{ file: TABLE, find: 'epochsBefore(log.epochs, firstIndex)', replace: '[]' }],
+  },
+  {
+    name: 'an epoch takes in the last record that was kept',
+    ...inEpochs,
+    caughtBy: 'position-refused',
+    patches: [
+      { file: TABLE, find: 'firstIndex = log.records.nextIndex', replace: 'firstIndex = log.records.nextIndex - 1' },
+    ],
   },
   {
     name: 'a change may be based on a lost record',

@@ -12,7 +12,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson, stepProgress } from '../../output.ts';
-import { archiveIn, archiveKey, archiveOptions, archiveSource } from '../../services/archive/options.ts';
+import { archiveIn, archiveKey, archiveOptions, archiveSource, hold } from '../../services/archive/options.ts';
 
 const options = {
   from: directoryPaths({
@@ -29,6 +29,7 @@ const options = {
   archive: url({ description: "The new cluster's own archive, with the same key." }),
   archiveDays: archiveOptions.archiveDays,
   archiveTiering: archiveOptions.archiveTiering,
+  hold,
   allowBuffered,
   json,
 };
@@ -117,7 +118,7 @@ export const unsafeRecover = defineCommand({
     if (confirmCluster !== plan.chosen.identity.clusterId)
       throw badOption(`--confirm-cluster: the directories are of cluster ${plan.chosen.identity.clusterId}`);
     if (confirmPlan !== plan.confirmation) throw badOption('--confirm-plan: what is found is not what was confirmed');
-    const file = await recover(plan, into, buffered, { ...reading, own: own ?? undefined });
+    const file = await recover(plan, into, buffered, { ...reading, own: own ?? undefined, hold: settings.hold });
     if (own === null && plan.archive !== null)
       note('the new cluster is not archived until its workers are started with --archive');
     if (asJson) printJson(file);

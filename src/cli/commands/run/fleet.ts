@@ -14,7 +14,7 @@ import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
 import { textInFile } from '../../options/settings.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
-import { archiveSource, startEmptyBeside } from '../../services/archive/options.ts';
+import { archiveSource, hold, startEmptyBeside } from '../../services/archive/options.ts';
 
 const parent: ParentCommand = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
 
@@ -61,10 +61,12 @@ const up = defineCommand({
     }),
     sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.' }),
     from: archiveSource({ description: 'Begin with the history in this archive or export, as the hosts reach it.' }),
+    hold,
     startEmptyBeside,
     replace: sshNames({ description: 'Hosts whose disk is lost: each gets a new scribe in place of its old one.' }),
   },
-  async run({ ssh, dir, outDir, addresses, port, sshConfig, from, startEmptyBeside: confirmed, replace }) {
+  async run({ ssh, dir, outDir, addresses, port, sshConfig, from, hold: holds, startEmptyBeside: confirmed, replace }) {
+    if (holds && from === undefined) throw badOption('--hold goes with --from');
     if (new Set(ssh).size < ssh.length) throw badOption('--ssh names a host twice');
     if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh names more than ${MAX_SCRIBES} hosts`);
     if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir needs an absolute path on the hosts');
@@ -78,6 +80,7 @@ const up = defineCommand({
       sshConfiguration: sshConfig === undefined ? undefined : resolve(sshConfig),
       archive: { url: ofWorkers('archive'), keyFile: ofWorkers('archive-key') },
       from,
+      hold: holds,
       startEmptyBeside: confirmed,
       replace,
       progress,

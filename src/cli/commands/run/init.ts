@@ -36,7 +36,7 @@ import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
 import { note, print, printJson, stepProgress } from '../../output.ts';
 import { describeLostRecords } from '../../services/archive/lost-records.ts';
-import { archiveIn, archiveKey, archiveOptions, archiveSource, until } from '../../services/archive/options.ts';
+import { archiveIn, archiveKey, archiveOptions, archiveSource, hold, until } from '../../services/archive/options.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -55,9 +55,7 @@ const options = {
   withoutLostPacks: toggle({
     description: 'With --from: go on without damaged or missing packs, and name the logs that lose records.',
   }),
-  hold: toggle({
-    description: 'With --from: hold the expiry of named logs and the timers of typed machines until `release`.',
-  }),
+  hold,
   archiveKey,
   archive: url({
     description: "With --from: the new cluster's own archive, with the same key.",

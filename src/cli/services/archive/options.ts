@@ -80,3 +80,7 @@ export const until: Option<Until | undefined> = {
     return { millis };
   },
 };
+
+export const hold = toggle({
+  description: 'Hold the expiry of restored named logs, and the timers of a typed machine, until `release`.',
+});

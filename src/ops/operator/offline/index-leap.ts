@@ -19,9 +19,9 @@ const SCATTER = 2 ** 31;
  * it is behind the log or too far ahead, chance does.
  */
 export function indexLeap(writtenMillis: number, nowMillis: number): number {
-  const leap = MIN_LEAP + ENTRIES_PER_MILLI * (nowMillis - writtenMillis);
-  if (leap >= MIN_LEAP && leap <= MAX_LEAP) return leap;
-  return (leap < MIN_LEAP ? MIN_LEAP - SCATTER : MAX_LEAP) + Math.floor(random() * SCATTER);
+  const leap = MIN_LEAP + SCATTER + ENTRIES_PER_MILLI * (nowMillis - writtenMillis);
+  if (nowMillis >= writtenMillis && leap <= MAX_LEAP) return leap;
+  return (leap > MAX_LEAP ? MAX_LEAP : MIN_LEAP) + Math.floor(random() * SCATTER);
 }
 
 /** The most entries that one batch can count. */

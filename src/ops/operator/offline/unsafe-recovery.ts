@@ -103,6 +103,8 @@ export interface PlanOptions {
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
   /** The archive that the new cluster begins with, under the same key. With tiering, it takes cold packs that the disk cannot. */
   readonly own?: ArchiveSetting | undefined;
+  /** Nothing expires and no timer fires in the new cluster until it is released. */
+  readonly hold?: boolean | undefined;
 }
 
 /** What is left of a cluster, opened for reading. */
@@ -371,7 +373,7 @@ const nextTerm = ({ through, survivors }: RecoveryPlan): number =>
   Math.max(through.term, ...survivors.map(({ term }) => term)) + 1;
 
 /** A configuration that makes the new scribe the only member, and no-ops that use up the indexes of all entries that may be lost. */
-async function appendOpening({ history, plan, file, target, own, coldThrough }: Copying): Promise<void> {
+async function appendOpening({ history, plan, file, target, own, hold, coldThrough }: Copying): Promise<void> {
   const { last, millis, archive } = history;
   const place = {
     term: nextTerm(plan),
@@ -385,7 +387,7 @@ async function appendOpening({ history, plan, file, target, own, coldThrough }: 
   };
   const known = Math.max(last.index, archive?.end.index ?? 0, ...plan.survivors.map(({ tail }) => tail.index));
   const end = known + 1 + indexLeap(millis, file.createdMillis);
-  const mark = { lastIndex: last.index, holds: false };
+  const mark = { lastIndex: last.index, holds: hold === true };
   await target.append([encodeConfigurationBatch(place, configuration)]);
   await target.append(leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark));
 }
