@@ -9,17 +9,17 @@ import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import { StateComparison } from '../../../src/node/worker/health/state-comparison.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
 
-test('a status that makes no sense is logged, and the leader asks again', async (context) => {
+test('a status that makes no sense is a trouble, and the leader asks again', async (context) => {
   await using worker = await ScriptedWorker.welcoming();
-  const warnings: object[] = [];
+  const troubles = new Troubles(silentLogger);
   const peers = new Peers(ANYBODY);
   context.after(() => peers.close());
   let index = 0;
   const comparison = new StateComparison({
-    troubles: new Troubles(silentLogger),
+    troubles,
     peers,
     workerId: 'w1',
-    log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },
+    log: silentLogger,
     digests: () => [{ index: ++index, digest: 'same' }],
     applied: () => 0,
     checkpoint: async () => {},
@@ -28,5 +28,5 @@ test('a status that makes no sense is logged, and the leader asks again', async 
   context.after(() => comparison.stop());
   await worker.answerStatus({ digests: 5 });
   await worker.request();
-  assert.equal(warnings.length, 1);
+  assert.match(`${troubles.list()[0]?.what}`, /cannot compare/);
 });

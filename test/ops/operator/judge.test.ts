@@ -499,6 +499,20 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ['workers that disagree', { w2: { leaderZone: 'y' } }, 'leader-zone', 'the cluster', /w1: none, w2: y/],
   ['a leader without spares', { w2: { spares: SPARES } }, 'no-spare', 'worker w1', /not given/],
   ['a silent spare', { w1: { spares: { ...SPARES, spares: [SILENT_SPARE] } } }, 'no-spare', 'the cluster', /d:1/],
+  [
+    'one of two spares',
+    { w1: { spares: { ...SPARES, spares: [SILENT_SPARE, { ...SILENT_SPARE, state: 'ready' }] } } },
+    'unfit-spare',
+    'spare at d:1',
+    /unreachable/,
+  ],
+  [
+    'a lease that is not granted',
+    { w1: { lease: { millis: 500, held: false } } },
+    'no-lease',
+    'the cluster',
+    /a, b, c/,
+  ],
   ['a replacement', { w1: { spares: { ...SPARES, waiting: 'why' } } }, 'pending-replacement', 'the cluster', /why/],
   ['no room for packs', { b: packs({ isFull: true }) }, 'full-of-packs', 'scribe b', /no room/],
   [

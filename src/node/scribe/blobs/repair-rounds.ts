@@ -76,6 +76,8 @@ export class RepairRounds {
       if (error === undefined) this.#troubles.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
+        // A first failure may be a race with a newer snapshot, which must not show for a whole pause.
+        if (this.#troubles.list(FAILING_REPAIR).length === 0) this.#pauseMillis = SOON_MILLIS;
         this.#troubles.report(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
       }
       this.#later();

@@ -208,6 +208,16 @@ export const FINDINGS = {
     costs: 'a dead scribe is not replaced unasked',
     remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of them',
   },
+  'unfit-spare': {
+    severity: 'warning',
+    costs: 'fewer dead scribes are replaced unasked',
+    remedy: 'start it on a blank directory with room, or take it out of --spares',
+  },
+  'no-lease': {
+    severity: 'warning',
+    costs: 'each read asks a quorum',
+    remedy: 'start the scribes with --max-lease-millis, or the workers without --lease-millis',
+  },
   'pending-replacement': {
     severity: 'warning',
     costs: 'until then, the cluster survives fewer further failures',

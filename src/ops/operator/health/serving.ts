@@ -58,6 +58,9 @@ export function checkServing(facts: Facts): readonly Found[] {
   found.push(...workers.flatMap((it) => checkWorker(it, leader !== null && quorum)));
   if (leader !== null) found.push(...checkLeader(leader));
   else found.push({ code: 'no-leader', where: CLUSTER, what: `no worker ${workers.length > 0 ? 'leads' : 'answers'}` });
+  const withoutLease = scribesIn(facts).flatMap((it) => (it.maxLeaseMillis === 0 ? it.scribeId : []));
+  if (leader !== null && leader.lease.millis > 0 && !leader.lease.held && withoutLease.length > 0)
+    found.push({ code: 'no-lease', where: CLUSTER, what: `the leader gets no lease from ${withoutLease.join(', ')}` });
   for (const it of workers)
     if (leader !== null && !isFull(leader.memory) && isFull(it.memory))
       found.push({ code: 'full-standby', ...about(it), what: describeMemory(it.memory) });

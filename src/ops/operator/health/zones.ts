@@ -43,7 +43,12 @@ function checkSpares(facts: Facts): readonly Found[] {
     return [{ code: 'no-spare', ...about(leader), what: 'it leads, and was not given the spares that others have' }];
   const { spares, waiting } = leader.spares;
   const found: Found[] = waiting === null ? [] : [{ code: 'pending-replacement', where: CLUSTER, what: waiting }];
-  if (spares.length === 0 || spares.some(({ state }) => state === 'ready')) return found;
+  if (spares.length === 0 || spares.some(({ state }) => state === 'ready')) {
+    for (const { address, state } of spares)
+      if (state === 'unreachable' || state === 'failed')
+        found.push({ code: 'unfit-spare', where: `spare at ${address}`, what: `its state is ${state}` });
+    return found;
+  }
   const each = spares.map(({ address, state }) => `${address}: ${state}`).join(', ');
   return [...found, { code: 'no-spare', where: CLUSTER, what: `no spare is ready (${each})` }];
 }

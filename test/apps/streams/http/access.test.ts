@@ -1,4 +1,5 @@
 /** Tokens, TLS, and the combinations with which the HTTP port does not start. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -13,9 +14,11 @@ import { formatTokenFile, newToken } from '../../../../src/apps/streams/http/tok
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Credentials } from '../../../../src/net/tls/credentials.ts';
 import { createAuthority, issueCertificate } from '../../../../src/net/tls/issue.ts';
+import { systemClock, Troubles } from '../../../../src/service.ts';
 import { scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { certified, newAuthority } from '../../../net/tls/certified.ts';
 import { closing, headOf, LIBRARIES, openHttp, send } from './ports.ts';
 
 const shop = newToken('shop', { read: ['orders/', 'news'], write: ['orders/'] });
@@ -151,4 +154,14 @@ test('`token add` prints a token that opens the port, and stores only its hash',
   assert.deepEqual(JSON.parse((await token('list', '--json')).stdout), [{ name: 'a', read: [''], write: ['x/'] }]);
   await token('remove', '--name', 'a');
   await until('it is refused', async () => (await read()) === 401 || undefined);
+});
+
+test('its own certificate shows before it ends, and no longer than the port is open', async (t) => {
+  const troubles = new Troubles(silentLogger);
+  const certificate = await certified(await newAuthority(), {});
+  const port = await openHttp(t, { certificate, troubles, limits: { tickMillis: 5 } });
+  t.mock.method(systemClock, 'wallMillis', () => Date.now() + 29 * 24 * 3_600_000);
+  assert.equal(await until('the trouble', () => troubles.list()[0]?.code), 'ending-http-certificate');
+  await port.close();
+  assert.deepEqual(troubles.list(), []);
 });

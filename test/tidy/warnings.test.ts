@@ -1,0 +1,51 @@
+/** A server reports what goes wrong to its `Troubles`, which logs it. A warning that it only logs is seen by nobody in time. */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ROOT } from '../harness/root.ts';
+
+/** For each warning that a file logs by itself: the code of the finding that shows the same, or why none is needed. */
+const LOGGED: Readonly<Record<string, readonly string[]>> = {
+  'apps/logs/server/tiers/packer.ts': ['failing-packing'],
+  'apps/redis/comparison/service.ts': ['different-states'],
+  'apps/redis/host.ts': ['different-states'],
+  'apps/redis/process/health-check.ts': ['it is mended already'],
+  'apps/redis/process/server.ts': ['crash-loop'],
+  'cli/logger.ts': ['it marks a gap in the log itself'],
+  'cli/options/server-options.ts': Array(3).fill('the operator has chosen it'),
+  'net/late-addresses.ts': ['silent-server'],
+  'net/links/links.ts': ['refused-certificate', 'faulty-peer'],
+  'net/tls/credentials.ts': ['refused-certificate'],
+  'node/scribe/blobs/store.ts': ['damaged-pack'],
+  'node/scribe/node.ts': ['damaged-log', 'full-disk', 'silent-server', 'idle-scribe', 'unsynced-disk'],
+  'node/worker/code/deploys.ts': ['refused-deploy'],
+  'node/worker/driver.ts': ['fenced-scribe'],
+  'node/worker/health/memory-watch.ts': ['full-memory'],
+  'node/worker/health/readiness.ts': ['silent-server', 'no-quorum', 'worker-not-ready'],
+  'node/worker/health/state-comparison.ts': ['different-states'],
+  'node/worker/hosts.ts': Array(2).fill('the caller gets the error, which may be a refusal'),
+  'node/worker/node.ts': ['the worker ends', 'crash-loop', 'worker-not-ready'],
+  'node/worker/placement/scribe-watch.ts': Array(3).fill('pending-replacement'),
+  'node/worker/snapshots/scheduler.ts': ['failing-snapshots'],
+  'node/worker/snapshots/snapshots.ts': ['unrepeatable-state', 'the leader takes the snapshot itself'],
+  'node/worker/snapshots/state-recovery.ts': ['worker-not-ready', 'worker-not-ready'],
+  'node/worker/snapshots/take-snapshot.ts': ['unrepeatable-state'],
+  'ops/archive/service/attempts.ts': ['failing-archive'],
+  'ops/archive/service/uploader.ts': ['archive-gap'],
+  'ops/bootstrap/secret.ts': ['ending-certificate'],
+  'ops/bootstrap/volume.ts': ['idle-scribe'],
+  'ops/operator/pki/own-certificate.ts': ['ending-certificate'],
+};
+
+const textOf = (...path: readonly string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
+
+test('each warning that is logged past the list of troubles has a finding, or a reason to have none', () => {
+  const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
+  const unexplained = files.filter(
+    (file) => textOf('src', file).match(/\blog(?:ger)?\??\.(?:warn|error)\(/g)?.length !== LOGGED[file]?.length,
+  );
+  assert.equal(unexplained.join(' '), '', `report a trouble in ${unexplained.join(', ')}, or correct LOGGED`);
+  const findings = textOf('docs/reference/check.md');
+  for (const code of Object.values(LOGGED).flat()) assert.ok(code.includes(' ') || findings.includes(`- \`${code}\`:`), code);
+});
