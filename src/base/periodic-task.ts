@@ -1,12 +1,5 @@
 /** Runs a task periodically. The next run comes some time after the last one has ended. */
 import { systemClock } from './clock.ts';
-import type { Logger } from './log.ts';
-
-/** For a look that may fail without harm, as over a peer's status that makes no sense. */
-export const warnIn =
-  (log: Logger) =>
-  (error: unknown): void =>
-    log.warn({ error: String(error) }, 'a periodic check failed');
 
 /**
  * Calls a function again and again until `stop`, with a pause after each call has ended.

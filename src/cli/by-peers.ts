@@ -1,10 +1,11 @@
 /** What commands do with `--peers`. It is loaded only then, because making certificates needs a large library. */
+
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
-import { PeriodicTask, warnIn } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
+import { periodicJob } from '../base/troubles/periodic-job.ts';
 import { scribeKey } from '../core/messages.ts';
 import { addressOf, isAnyHost, splitAddress } from '../net/address.ts';
 import { waitForAddresses } from '../net/late-addresses.ts';
@@ -166,7 +167,7 @@ export async function prepareWorker(given: ByPeers, settings: WorkerSettings, lo
           ),
         );
     };
-    const task = new PeriodicTask(CHECK_MILLIS, check, warnIn(log));
+    const task = periodicJob(node.troubles, 'it cannot ask its peers for their cluster', CHECK_MILLIS, check);
     return { ended: Promise.race([stopped, failed]), whyNotReady: () => null, stop: () => task.stop() };
   };
   return { known: { clusterId, scribes: given.peers }, listen, advertise, security, accompany };

@@ -29,10 +29,13 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'node/worker/placement/scribe-watch.ts': Array(3).fill('pending-replacement'),
   'node/worker/snapshots/scheduler.ts': ['failing-snapshots'],
   'node/worker/snapshots/snapshots.ts': ['unrepeatable-state', 'the leader takes the snapshot itself'],
-  'node/worker/snapshots/state-recovery.ts': ['worker-not-ready', 'worker-not-ready'],
+  'node/worker/snapshots/state-recovery.ts': Array(3).fill('worker-not-ready'),
   'node/worker/snapshots/take-snapshot.ts': ['unrepeatable-state'],
   'ops/archive/service/attempts.ts': ['failing-archive'],
-  'ops/archive/service/uploader.ts': ['archive-gap'],
+  'ops/archive/service/claim.ts': ['other-history'],
+  'ops/archive/service/prerequisites.ts': ['damaged-archive'],
+  'ops/archive/service/uploader.ts': ['archive-gap', 'lost-history'],
+  'ops/archive/service/upkeep.ts': ['it is mended already'],
   'ops/bootstrap/secret.ts': ['ending-certificate'],
   'ops/bootstrap/volume.ts': ['idle-scribe'],
   'ops/operator/pki/own-certificate.ts': ['ending-certificate'],
@@ -41,11 +44,14 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
 const textOf = (...path: readonly string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 
 test('each warning that is logged past the list of troubles has a finding, or a reason to have none', () => {
-  const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
+  const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) =>
+    file.endsWith('.ts'),
+  );
   const unexplained = files.filter(
     (file) => textOf('src', file).match(/\blog(?:ger)?\??\.(?:warn|error)\(/g)?.length !== LOGGED[file]?.length,
   );
   assert.equal(unexplained.join(' '), '', `report a trouble in ${unexplained.join(', ')}, or correct LOGGED`);
   const findings = textOf('docs/reference/check.md');
-  for (const code of Object.values(LOGGED).flat()) assert.ok(code.includes(' ') || findings.includes(`- \`${code}\`:`), code);
+  for (const code of Object.values(LOGGED).flat())
+    assert.ok(code.includes(' ') || findings.includes(`- \`${code}\`:`), code);
 });

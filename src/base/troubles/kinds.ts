@@ -109,6 +109,14 @@ export const FAILING_COMPACTION: TroubleKind = {
   remedy: 'mend what the error names; the scribe tries again each second',
 };
 
+export const WRONG_LOG_TIME: TroubleKind = {
+  code: 'wrong-log-time',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'timers and expiry come at wrong times, and a restore to a time of day ends at another moment',
+  remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
+};
+
 export const SERVER_TROUBLES: readonly TroubleKind[] = [
   FAILING_JOB,
   UNUSABLE_FILE,
@@ -123,4 +131,5 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   FAULTY_PEER,
   FAILING_REPAIR,
   FAILING_COMPACTION,
+  WRONG_LOG_TIME,
 ];

@@ -13,7 +13,8 @@ import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
-import { type ArchiveProgress, archiveStatus } from '../../../src/ops/archive/service/status.ts';
+import { OTHER_HISTORY } from '../../../src/ops/archive/service/claim.ts';
+import { type ArchiveProgress, archiveStatus, LOST_HISTORY } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
 import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
@@ -22,6 +23,7 @@ import { lastingOf } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
+import { DETAILS, problemFields } from './status-fields.ts';
 
 const DAY_MILLIS = 24 * 3_600_000;
 const NOW = Date.UTC(2026, 11, 1);
@@ -175,7 +177,14 @@ const SOUND_SERVICES = {
   archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
 };
 /** What is reported to a server's list, and needs no rule. */
-const REPORTED = [...SERVER_TROUBLES, ACCEPTED_DIFFERENCE, ENDING_HTTP_CERTIFICATE, FAILED_REQUEST];
+const REPORTED = [
+  ...SERVER_TROUBLES,
+  ACCEPTED_DIFFERENCE,
+  ENDING_HTTP_CERTIFICATE,
+  FAILED_REQUEST,
+  LOST_HISTORY,
+  OTHER_HISTORY,
+];
 const OF_SERVICES = [...REPORTED, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
 const ALL_FINDINGS = {
   ...FINDINGS,
@@ -524,6 +533,60 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ],
 ];
 
+const each = (type: string, plant: (change: object) => Planted, values: object) =>
+  Object.entries(values).map(([field, value]) => [`${type}.${field}`, plant({ [field]: value })] as const);
+const timing = (change: object): Planted => ({ w1: running(timersStatus({ ...TIMERS, ...change })) });
+
+/** For each field of a status that can hold a problem: a sound cluster in which only that field does. */
+const PROBLEMS = new Map([
+  ...each('ArchiveProgress', archiving, { gaps: [{ from: 1, to: 2 }], lagMillis: 60_000, lastError: 'x' }),
+  ...each('ArchiveStatus', (it) => ({ w2: running(archiveStatus({ ...ARCHIVE, ...it })) }), {
+    isReadOnly: true,
+    key: 'unused',
+    reachError: 'x',
+    setting: null,
+    wanted: { url: '/b' },
+  }),
+  ...each('GroupStatus', consuming, { refused: 1, trimmed: 1 }),
+  ...each('HostStatus', (it) => ({ b: host(it) }), {
+    certificate: { startsMillis: 0, endsMillis: NOW },
+    descriptors: { open: 9, limit: 9 },
+    protocol: 17,
+    version: '0.0.1',
+  }),
+  ...each('LinksStatus', (it) => ({ w1: { links: { ...linksTo(SOUND), ...it } } }), { peers: [] }),
+  ...each('LogsStatus', (it) => ({ w1: running(logsStatus({ ...LOGS, ...it })) }), { isHeld: true, packingError: 'x' }),
+  ...each('ObjectsStatus', (it) => ({ b: objects(it) }), { damaged: [SNAPSHOT], missing: [SNAPSHOT] }),
+  ...each('PacksStatus', (it) => ({ b: packs(it) }), { damaged: 1, isFull: true, missing: 1 }),
+  ...each('ScribeStatus', (b) => ({ b }), {
+    damaged: [{ from: 1, to: 1 }],
+    durabilityWarning: 'x',
+    freeBytes: 0,
+    noSpace: true,
+    shortage: 'NO_SPACE',
+    state: 'failed',
+    troubles: [FAILING],
+  }),
+  ...each('ScrubFigures', (scrub) => archiving({ scrub } as never), { damaged: 1, lostPacks: 1, missing: 1 }),
+  ...each('SnapshotsStatus', (it) => ({ w1: { snapshots: { ...LEADER.snapshots, ...it } } }), { lastError: 'x' }),
+  ...each('SparesStatus', (it) => ({ w1: { spares: { ...SPARES, ...it } } }), { spares: [SILENT_SPARE], waiting: 'x' }),
+  ...each('TcpStatus', (it) => ({ w1: { links: linksTo({ ...SOUND, ...it }) } }), { lostPackets: 900 }),
+  ...each('TimerFigures', timing, { unresolved: 1 }),
+  ...each('TimersStatus', timing, { lateMillis: 60_000 }),
+  ...each('WorkerStatus', (w1) => ({ w1 }), {
+    deploy: { wanted: 'ab', refusal: 'x' },
+    lease: { millis: 1, held: false },
+    scribes: following(900, 40_000),
+  }),
+  ...each('WorkerStatus', (w2) => ({ w2 }), {
+    haltedAt: 1,
+    memory: { share: 1, limitBytes: 1 },
+    missing: { index: 1, term: 1, knownBy: 'a' },
+    notReady: 'x',
+    troubles: [FAILING],
+  }),
+]);
+
 describe('the judge', () => {
   test('finds nothing wrong with a sound cluster', () => {
     assert.deepEqual(judge(factsWith({ w1: { services: SOUND_SERVICES } })), []);
@@ -584,8 +647,15 @@ describe('the judge', () => {
     assert.deepEqual(describeServices(facts.cluster.workers), { lines: ['mail: sent 3'], tiles: [], tables: [] });
   });
 
+  test('shows every problem that a status can hold', () => {
+    assert.deepEqual(problemFields().toSorted(), [...PROBLEMS.keys()].toSorted());
+    for (const [field, planted] of PROBLEMS) assert.ok(judge(factsWith(planted)).length > 0, `nothing shows ${field}`);
+    for (const code of Object.values(DETAILS)) assert.ok(code in ALL_FINDINGS, code);
+  });
+
   test('has a test for each finding', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));
+    for (const problem of PROBLEMS.values()) for (const { code } of judge(factsWith(problem))) planted.add(code);
     assert.deepEqual([...planted].toSorted(), Object.keys(ALL_FINDINGS).toSorted());
   });
 

@@ -216,6 +216,11 @@ export async function archiveLosses(world: World): Promise<void> {
     await write();
     await demandCommands(scene, witness, 0);
   }
+  await cluster.workers[0]!.node!.takeSnapshot({ compact: true });
+  await write();
+  objects.clear();
+  const isTold = await world.until(60_000, async () => (await cluster.findings()).includes('lost-history'));
+  demand(isTold, 'gap-not-told', () => 'the archive has lost what no scribe has, and nothing shows it');
 }
 
 /** A cluster that writes little runs for a minute on each of five days, and keeps two. Nobody asks for a snapshot. */

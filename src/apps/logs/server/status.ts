@@ -86,7 +86,7 @@ const checkGroups = (groups: readonly GroupFigures[] = []): readonly ServiceFind
   },
 ];
 
-/** All workers have the same groups, so only the one that `leads` reports their troubles. */
+/** All workers have the same state, so only the one that `leads` reports its troubles. */
 export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
   figures: logs,
   findings: [
@@ -94,7 +94,7 @@ export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
       code: 'held-expiry',
       severity: 'warning',
       scope: 'cluster',
-      what: logs.isHeld === true ? 'expiry and timers are held since a restore' : null,
+      what: leads && logs.isHeld === true ? 'expiry and timers are held since a restore' : null,
       costs: 'retention drops no record, no stream expires, and no timer fires',
       remedy: 'save or change what is to stay, and run `scriptorium release`',
     },

@@ -1,20 +1,14 @@
 /** Sets the log's clock by what the scribes tell of theirs, and reports when the two are apart. */
+
 import type { Clock } from '../../../base/clock.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { type LoggedClock, MAX_DELAY_MILLIS } from '../../../base/logged-clock.ts';
-import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
+import { WRONG_LOG_TIME } from '../../../base/troubles/kinds.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { WorkerEffects } from '../../../core/effects.ts';
 import { type PeerKey, scribeKey } from '../../../core/messages.ts';
 import { timeBoundsOf } from '../../../core/quorum.ts';
 import type { DriverObserver, WorkerDriver } from '../driver.ts';
-
-const WRONG_LOG_TIME: TroubleKind = {
-  code: 'wrong-log-time',
-  severity: 'warning',
-  scope: 'cluster',
-  costs: 'timers and expiry come at wrong times, and a restore to a time of day ends at another moment',
-  remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
-};
 
 export class ScribeClocks implements DriverObserver {
   readonly #clock: Clock;

@@ -33,7 +33,7 @@ const SCAN_SHARE = 0.02;
 /** Histories that have parted never meet again, so the newest objects tell. */
 const COMPARED_OBJECTS = 4;
 
-const OTHER_HISTORY: TroubleKind = {
+export const OTHER_HISTORY: TroubleKind = {
   code: 'other-history',
   severity: 'warning',
   scope: 'cluster',

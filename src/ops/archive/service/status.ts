@@ -1,6 +1,7 @@
 /** What a worker reports of the archive. */
 
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
+import type { TroubleKind } from '../../../base/troubles/troubles.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
   counter,
@@ -65,6 +66,15 @@ export interface ArchiveStatus {
 
 export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
   figuresOf(status, 'archive');
+
+export const LOST_HISTORY: TroubleKind = {
+  code: 'lost-history',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'earlier moments may not be restorable any more',
+  remedy:
+    'find out what has emptied the store, and put back a copy of it if there is one; the finding ends after an hour',
+};
 
 const LATE_MILLIS = 10_000;
 

@@ -5,6 +5,7 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { NOTABLE_MILLIS } from '../../../base/troubles/kinds.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -18,7 +19,7 @@ import type { End } from './end.ts';
 import { findEnd, findGaps, type Gap } from './end.ts';
 import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
-import type { ArchiveProgress } from './status.ts';
+import { type ArchiveProgress, LOST_HISTORY } from './status.ts';
 import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 import { Upkeep, type UpkeepParts } from './upkeep.ts';
 
@@ -69,6 +70,7 @@ export class Uploader {
   /** Timestamp of the oldest entry that is known not to be archived. */
   #oldestMillis: number | null = null;
   #gaps: readonly Gap[] = [];
+  #hasLostObjects = false;
   #orderAt = 0;
   /** Timestamps of the last archived entry, and of the newest snapshot or else of some early entry. */
   #lastMillis = 0;
@@ -231,6 +233,11 @@ export class Uploader {
     const { logger } = this.#worker;
     const [from, to] = [last + 1, index - 1];
     logger.info({ index }, 'the archive begins at a snapshot');
+    // An archive that is empty has no gap that would tell of it.
+    if (last === 0 && this.#hasLostObjects)
+      this.#worker.troubles.report(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
+        forMillis: NOTABLE_MILLIS,
+      });
     if (last === 0 || from > to) return;
     logger.error({ from, to }, 'entries were dropped before they were archived; no restore can end among them');
     this.#gaps = [...this.#gaps, { from, to, millis }].slice(-MAX_GAPS);
@@ -312,6 +319,7 @@ export class Uploader {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
       const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
+      this.#hasLostObjects ||= key !== null;
       if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
     }
   }

@@ -1,0 +1,61 @@
+/** The fields of the statuses, and which of them tell of no problem by themselves. Every other one must lead to a finding. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../../harness/root.ts';
+
+/** Names, settings and amounts, and parts that have a type of their own. Rules may compare them with those of other servers. */
+const FIGURES: Readonly<Record<string, string>> = {
+  ArchiveProgress: 'index scrub snapshotIndex',
+  ArchiveStatus: 'progress',
+  GroupFigures: 'log name',
+  GroupStatus: 'deadLetters floor lag pending',
+  HistoryStatus: 'activity events runsMillis',
+  HostStatus: 'cores cpu kernel memoryBytes name node wallMillis',
+  LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport uwsUnavailableReason',
+  LogFigures: 'bytes name records recordsPerSecond',
+  LogsStatus: 'busiest bytes count groups largest storage',
+  ObjectsStatus: 'bytes held repaired',
+  PacksStatus: 'bytes excessBytes held repaired spareBytes',
+  ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
+    isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects packs repaired scribeId snapshot
+    storageUuid tail term workers writeMode written zone`,
+  ScrubFigures: 'mended passed',
+  SettingsStatus: 'override settings',
+  SnapshotsStatus: 'logBytes',
+  SparesStatus: 'afterMillis last',
+  TcpStatus: 'packets roundTripMicros',
+  TimerFigures: 'nextMillis pending',
+  WorkerStatus: `appliedIndex batchesInFlight clusterId code commitIndex configuration digests electionTimeoutMillis engine
+    heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones sessions
+    settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
+};
+
+/** These only tell more of a problem, or tell it a few seconds earlier. The finding comes from another field, or from a trouble. */
+export const DETAILS: Readonly<Record<string, string>> = {
+  'ArchiveStatus.isReachable': 'unreachable-archive',
+  'ArchiveStatus.refusal': 'other-archive',
+  'ArchiveStatus.suspects': 'lost-pack',
+  'LinksStatus.olderWorkers': 'mixed-protocols',
+  'LinksStatus.violations': 'faulty-peer',
+  'LinksStatus.wanted': 'cut-link',
+  'ObjectsStatus.lastError': 'failing-repair',
+  'PacksStatus.lastError': 'failing-repair',
+  'ScribeStatus.notReady': 'lagging-scribe',
+  'ScrubFigures.fault': 'damaged-archive',
+  'SnapshotsStatus.failures': 'failing-snapshots',
+  'TimerFigures.failed': 'failed-timers',
+  'TimerFigures.lastFailure': 'failed-timers',
+  'TimersStatus.firingError': 'failing-job',
+};
+
+/** As `Type.field`. They are read from the report of the public API, so a new field counts as a problem until it is listed above. */
+export function problemFields(): readonly string[] {
+  const api = readFileSync(join(ROOT, 'docs/reference/api/scriptorium.api.md'), 'utf8');
+  const types = [...api.matchAll(/^export interface (\w+(?:Status|Figures|Progress))\b.*?^\}/gms)];
+  return types.flatMap(([text, type]) =>
+    Array.from(text.matchAll(/^ {4}(?:readonly )?(\w+)\??:/gm), ([, field]) => field!)
+      .filter((field) => FIGURES[type!]?.split(/\s+/).includes(field) !== true)
+      .map((field) => `${type}.${field}`)
+      .filter((name) => !(name in DETAILS)),
+  );
+}
