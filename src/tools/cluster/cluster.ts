@@ -6,7 +6,6 @@ import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { freePorts } from '../../net/free-ports.ts';
-import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { runCommand, scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
@@ -73,13 +72,14 @@ async function layOut(directory: string, options: ClusterOptions): Promise<Omit<
 export class Cluster extends LocalCluster {
   /** Where modules of the state machine lie. */
   readonly machineDirectory: string;
+  /** The directory with the operator's certificate, if the servers have any. */
+  readonly tls: string | undefined;
   readonly #speed: LinkSpeed | undefined;
   /** In front of scribes, by id. */
   readonly #relays = new Map<string, Relay>();
   readonly #workerRelays = new Map<string, Relay>();
   readonly #remove: () => void;
   readonly #disk: LazyDisk | null;
-  readonly #hasCertificates: boolean;
   #nonVoters = 0;
 
   private constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
@@ -89,7 +89,7 @@ export class Cluster extends LocalCluster {
     this.#remove = scratch.remove;
     this.#speed = options.speed;
     this.#disk = disk;
-    this.#hasCertificates = options.tls === true;
+    this.tls = options.tls === true ? join(this.directory, 'tls') : undefined;
   }
 
   /** Makes the directories and starts nothing. */
@@ -197,7 +197,7 @@ export class Cluster extends LocalCluster {
     if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
-    if (this.#hasCertificates) await this.certify('scribe', id, place.directory);
+    if (this.tls !== undefined) await this.certify('scribe', id, place.directory);
     await this.startScribe(id, ['--join', this.clusterFile, '--id', id]);
     return place;
   }
@@ -285,15 +285,6 @@ export class Cluster extends LocalCluster {
     return this.processes.get(id)?.running === true;
   }
 
-  /** What it says of itself; undefined when it does not answer. */
-  async workerStatus(id: string): Promise<WorkerStatus | undefined> {
-    return await this.#status<WorkerStatus>(this.workers.find((place) => place.id === id)!);
-  }
-
-  async scribeStatus(id: string): Promise<ScribeStatus | undefined> {
-    return await this.#status<ScribeStatus>(this.scribes.find((place) => place.id === id)!);
-  }
-
   /** Waits for a worker, none of `except`, that leads and has applied what was committed before. */
   async leader(except: readonly string[] = []): Promise<LocalWorker> {
     return await until('a leader', async () => {
@@ -335,15 +326,5 @@ export class Cluster extends LocalCluster {
 
   #allRelays(): readonly Relay[] {
     return [...this.#relays.values(), ...this.#workerRelays.values()];
-  }
-
-  async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
-    try {
-      // A frozen process takes the connection and says nothing.
-      const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
-      return (await response.json()) as T;
-    } catch {
-      return undefined;
-    }
   }
 }

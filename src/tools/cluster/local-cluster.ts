@@ -9,6 +9,7 @@ import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { splitAddress } from '../../net/address.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../ops/operator/files/directories.ts';
 import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
@@ -50,10 +51,13 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly workerFlags?: readonly string[];
   /** Further flags for the worker with this id. */
   flagsOf?(id: string): readonly string[];
-  /** Flags for Node itself in every worker. */
+  /** Flags for Node itself in every server, and in every worker. */
+  readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
   /** What each server prints is added to a file of its name there. */
   readonly logDirectory?: string;
+  /** Begins the names of these files, where clusters share that directory. */
+  readonly logPrefix?: string;
 }
 
 export interface Layout {
@@ -79,7 +83,7 @@ export class LocalCluster {
   readonly processes = new Map<string, ServerProcess>();
   /** The script that servers run from their next start on. */
   program: string | undefined;
-  readonly #options: ServerOptions;
+  readonly options: ServerOptions;
 
   /** Starts nothing. */
   constructor({ clusterId, directory, scribes, workers }: Layout, options: ServerOptions) {
@@ -89,15 +93,15 @@ export class LocalCluster {
     this.scribes = scribes;
     this.workers = workers;
     this.program = options.program;
-    this.#options = options;
+    this.options = options;
   }
 
   /** Workers with named logs serve HTTP. With certificates they need tokens for that. */
   get hasHttpPorts(): boolean {
-    const { machine, workerFlags = [] } = this.#options;
+    const { machine, workerFlags = [] } = this.options;
     const isOpen = !existsSync(join(this.directory, 'tls'));
     return (
-      (this.#options.hasLogs ?? machine === 'scriptorium/logs') && (isOpen || workerFlags.includes('--http-tokens'))
+      (this.options.hasLogs ?? machine === 'scriptorium/logs') && (isOpen || workerFlags.includes('--http-tokens'))
     );
   }
 
@@ -113,13 +117,13 @@ export class LocalCluster {
 
   async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
     const scribe = this.scribes.find((it) => it.id === id)!;
-    const { scribeFlags = [] } = this.#options;
+    const { scribeFlags = [] } = this.options;
     await this.launch(id, ['scribe', '--dir', scribe.directory, ...addressFlags(scribe), ...moreFlags, ...scribeFlags]);
   }
 
-  async startWorker(id: string, nodeFlags = this.#options.workerNodeFlags ?? []): Promise<void> {
+  async startWorker(id: string, nodeFlags = this.options.workerNodeFlags ?? []): Promise<void> {
     const worker = this.workers.find((it) => it.id === id)!;
-    const { machine, workerFlags = [], flagsOf } = this.#options;
+    const { machine, workerFlags = [], flagsOf } = this.options;
     const args = [
       ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
       ...(machine === undefined ? ['--resp', worker.redis] : ['--machine', machine]),
@@ -136,6 +140,15 @@ export class LocalCluster {
     return server;
   }
 
+  /** What it says of itself; undefined when it does not answer. */
+  async workerStatus(id: string): Promise<WorkerStatus | undefined> {
+    return await this.#status<WorkerStatus>(this.workers.find((place) => place.id === id)!);
+  }
+
+  async scribeStatus(id: string): Promise<ScribeStatus | undefined> {
+    return await this.#status<ScribeStatus>(this.scribes.find((place) => place.id === id)!);
+  }
+
   /** Stops the workers before the scribes, so that workers can still finish their commands. Kills those that hang. */
   async stop(): Promise<void> {
     const stopOrKill = async (server: ServerProcess): Promise<void> => {
@@ -147,11 +160,22 @@ export class LocalCluster {
       await Promise.all(servers.flatMap(({ id }) => this.processes.get(id) ?? []).map(stopOrKill));
   }
 
-  protected async launch(name: string, args: readonly string[], nodeFlags: readonly string[] = []): Promise<void> {
-    const { flags = [], descriptors, foreground, logDirectory } = this.#options;
-    const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${name}.log`);
+  protected async launch(name: string, args: readonly string[], ownNodeFlags: readonly string[] = []): Promise<void> {
+    const nodeFlags = [...(this.options.nodeFlags ?? []), ...ownNodeFlags];
+    const { flags = [], descriptors, foreground, logDirectory, logPrefix = '' } = this.options;
+    const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${logPrefix}${name}.log`);
     const options = { name, nodeFlags, descriptors, foreground, logFile, program: this.program };
     this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
+  }
+
+  async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
+    try {
+      // A frozen process takes the connection and says nothing.
+      const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
+      return (await response.json()) as T;
+    } catch {
+      return undefined;
+    }
   }
 }
 

@@ -4,11 +4,20 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
 import { until } from '../cluster/until.ts';
+import { runCopy } from './archive/copy.ts';
+import type { Harm, HarmedStore } from './archive/harmed-store.ts';
+import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInPacks, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';
 import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
-export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
+/** What a cluster depends on beside its servers and their disks. */
+interface Surroundings {
+  readonly clocks: Clocks;
+  readonly store: HarmedStore;
+}
+
+export type Fault = (cluster: Cluster, random: Random, surroundings: Surroundings) => Promise<string>;
 
 /** Of an operator's command. */
 const ATTEMPTS = 5;
@@ -59,6 +68,11 @@ async function restartWorkers(cluster: Cluster): Promise<void> {
 }
 
 const newVersion = (random: Random): number => random.integer(2, 1_000_000);
+
+const harmArchive =
+  (harm: Harm): Fault =>
+  ({ clusterId }, random, { store }) =>
+    store.harm(clusterId, harm, random, () => hold(random, 1_000, 4_000));
 
 export const FAULTS = {
   kill: async (cluster, random) => {
@@ -111,13 +125,19 @@ export const FAULTS = {
     cluster.heal();
     return `${delayMillis} ms and ${kibibytes} KiB/s each way between workers and scribes, for ${time}`;
   },
-  clock: async (cluster, random) => {
-    const { id } = await cluster.leader();
-    const jump = (): true => process.kill(cluster.process(id).pid, 'SIGUSR2');
-    jump();
+  clock: async (cluster, random, { clocks }) => {
+    const id = await someone(cluster, random);
+    cluster.process(id).kill('SIGUSR2');
     const time = await hold(random, 500, 2_000);
-    jump();
-    return `the wall clock of ${id}, the leader, an hour ahead, for ${time}`;
+    await clocks.awaitLog(cluster);
+    cluster.process(id).kill('SIGUSR2');
+    return `the wall clock of ${id} an hour ahead, for ${time}`;
+  },
+  'clock-step': async (cluster, random, { clocks }) => {
+    const seconds = random.integer(90, 300);
+    clocks.step(1000 * seconds);
+    await clocks.awaitLog(cluster);
+    return `all wall clocks ${seconds} s ahead, for good`;
   },
   snapshot: async (cluster, random) => {
     await command(cluster, 'snapshot', 'take', ...random.pick([[], ['--compact']]));
@@ -182,6 +202,15 @@ export const FAULTS = {
     const packs = flipBitsInPacks(directory, random);
     return `one bit changed in a file${packs === 0 ? '' : ` and in ${packs} packs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
   },
+  'archive-loss': harmArchive('lost'),
+  'archive-rot': harmArchive('damaged'),
+  'archive-cut': harmArchive('cut'),
+  'archive-away': async (_cluster, random, { store }) =>
+    `every request to the store failed, for ${await store.away(() => hold(random, 1_000, 8_000))}`,
+  copy: async (cluster) => {
+    await runCopy(cluster);
+    return 'a second cluster ran on a copy of the disks, until it had found that the archive is not its own';
+  },
   'slow-disk': async (cluster, random) => {
     const millis = random.integer(10, 100);
     cluster.setSyncMillis(millis);
@@ -226,6 +255,8 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
   'torn-tail',
   'power-loss',
 ];
+/** With one of these, the cluster has an archive. */
+export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
 export const DEFAULT_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
 
 /** Gives one fault after the other. All come once before any comes again. */

@@ -7,7 +7,11 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { Cluster } from '../cluster/cluster.ts';
-import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
+import { scratchDirectory } from '../cluster/scratch.ts';
+import { HarmedStore } from './archive/harmed-store.ts';
+import { judgeRestore } from './archive/restore.ts';
+import { Clocks } from './clocks.ts';
+import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
 import { writeBase, writeMachine, writeRelease, writeTypedBase } from './releases.ts';
 import type { Target } from './target.ts';
@@ -31,36 +35,58 @@ export interface OwnClusterOptions {
 /** Several packs a second, so that each fault falls into the writing, merging or deleting of one. */
 const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
 
-async function startCluster(options: OwnClusterOptions): Promise<Cluster> {
-  const { directory, program, faults, hasLogs = false, isTyped = false, hasCertificates = false } = options;
+/** Nearly all records are soon cold, and snapshots are frequent. */
+const WITH_ARCHIVE = {
+  scribeFlags: ['--max-local-mib', '1'],
+  workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', '16'],
+};
+
+/** What the cluster has in common with a restore of it. */
+function serverOptions({ directory, program, hasLogs = false }: OwnClusterOptions, { nodeFlags }: Clocks) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
+  return {
+    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
+    scribeFlags: ['--allow-buffered'],
+    nodeFlags,
+    hasLogs,
+    workerFlags: hasLogs ? ['--machine-options', JSON.stringify({ packing: SMALL_PACKS })] : [],
+    logDirectory,
+    ...(program === undefined ? {} : { program }),
+  };
+}
+
+async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive: string | null): Promise<Cluster> {
+  const { faults, hasLogs = false, isTyped = false, hasCertificates = false } = options;
+  const servers = serverOptions(options, clocks);
   return await Cluster.start({
+    ...servers,
     relayed: 'all',
     tls: hasCertificates,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
-    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
-    scribeFlags: ['--allow-buffered'],
-    workerNodeFlags: ['--import', join(import.meta.dirname, '..', 'cluster', 'clock-jump.js')],
     machine: (path) => {
       if (isTyped) writeTypedBase(path);
       else writeBase(path, hasLogs ? NAMED_LOGS : KEY_VALUE_STORE);
       writeRelease(path, 1);
       return writeMachine(path, 1);
     },
-    hasLogs,
-    workerFlags: hasLogs ? ['--machine-options', JSON.stringify({ packing: SMALL_PACKS })] : [],
-    logDirectory,
-    ...(program === undefined ? {} : { program }),
+    ...(archive !== null && {
+      scribeFlags: [...servers.scribeFlags, ...WITH_ARCHIVE.scribeFlags],
+      workerFlags: [...servers.workerFlags, '--archive', archive, ...WITH_ARCHIVE.workerFlags],
+    }),
   });
 }
 
 /** Rejects with IO_ERROR if the cluster cannot be started. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
-  const cluster = await startCluster(options).catch((cause: Error) => {
+  const scratch = scratchDirectory();
+  const [clocks, store] = [new Clocks(scratch.path), new HarmedStore(scratch.path)];
+  const hasArchive = options.faults.some((name) => ARCHIVE_FAULTS.includes(name));
+  const cluster = await startCluster(options, clocks, hasArchive ? store.url : null).catch((cause: Error) => {
+    scratch.remove();
     throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
   });
-  const tls = options.hasCertificates === true ? join(cluster.directory, 'tls') : undefined;
+  const { tls } = cluster;
   const { security, release } = await openSecurity(tls);
   const next = orderOf(options.seed, options.faults);
   const pidsOf = (servers: readonly { readonly id: string }[]): number[] =>
@@ -79,10 +105,14 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       const random = new Random(options.seed + timeline.faults.length + 1);
       return timeline.during(
         name,
-        () => FAULTS[name](cluster, random),
+        () => FAULTS[name](cluster, random, { clocks, store }),
         () => whole(cluster).then(served),
       );
     },
-    end: () => cluster.end().finally(release),
+    ...(hasArchive && {
+      restore: (judge) =>
+        judgeRestore(cluster, store, { ...serverOptions(options, clocks), machine: cluster.options.machine! }, judge),
+    }),
+    end: () => cluster.end().finally(release).finally(scratch.remove),
   };
 }

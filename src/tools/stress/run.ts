@@ -1,6 +1,6 @@
 /**
  * Tries a cluster under faults. The clients of its workloads write and read all the time. After each fault a chapter ends,
- * and is judged. In the end the logs of the scribes are compared.
+ * and is judged. In the end the logs of the scribes are compared, and the archive, if there is one, is restored and judged.
  */
 
 import { workerStatus } from '../../net/rpc/status-queries.ts';
@@ -13,9 +13,9 @@ import { WrongAnswer } from './answers.ts';
 import { type MemorySample, sampleMemory } from './memory.ts';
 import { Random } from './random.ts';
 import { openStore } from './store-workload.ts';
-import type { Target } from './target.ts';
+import type { Figures, Servers, Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
-import type { Figures, OpenWorkload, Workload } from './workload.ts';
+import type { OpenWorkload, Workload } from './workload.ts';
 
 export interface StressOptions {
   /** The run takes longer if not every fault has come once by then. */
@@ -87,6 +87,7 @@ class Stress {
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
   #phases = 0;
+  #restored: Figures | undefined;
 
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
@@ -99,8 +100,9 @@ class Stress {
       await this.#unlessItFails(() => this.#harmAndJudge());
       // Also where the cluster did not recover: what clients were told before may be wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
-      if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#each((it) => it.readAgain()));
+      if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs());
+      if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#restore());
     } finally {
       await this.#each((it) => it.close(this.#verdict === 'valid'));
     }
@@ -108,7 +110,7 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      figures: Object.assign({}, ...this.#workloads.map((it) => it.figures())),
+      figures: Object.assign({}, ...this.#workloads.map((it) => it.figures()), this.#restored),
       phases: this.#phases,
       faults: this.#timeline.faults,
       recorded: this.#timeline.finish(),
@@ -127,6 +129,14 @@ class Stress {
 
   async #each(step: (workload: Workload) => Promise<void>): Promise<void> {
     await Promise.all(this.#workloads.map(step));
+  }
+
+  #readAgain(servers: Servers): Promise<void> {
+    return this.#each((it) => it.readAgain(servers));
+  }
+
+  async #restore(): Promise<void> {
+    this.#restored = await this.#target.restore?.((servers) => this.#readAgain(servers));
   }
 
   async #closePhase(judge: (workload: Workload) => Promise<void>): Promise<void> {

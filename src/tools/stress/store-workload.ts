@@ -4,6 +4,7 @@
  * again.
  */
 import { until } from '../cluster/until.ts';
+import { WrongAnswer } from './answers.ts';
 import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
 import { HistoryFiles } from './history-files.ts';
 import { judgeBank } from './judge-bank.ts';
@@ -11,8 +12,9 @@ import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { ClientAccess } from './store-access.ts';
+import type { Figures, Servers } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
-import type { Figures, Workload, WorkloadContext } from './workload.ts';
+import type { Workload, WorkloadContext } from './workload.ts';
 
 const CLIENTS = 6;
 const TELLERS = 3;
@@ -71,9 +73,8 @@ class StoreWorkload implements Workload {
     return this.#judge(Promise.all([this.#load.finish(), this.#bank.finish()]));
   }
 
-  async readAgain(): Promise<void> {
-    const { target, find } = this.#context;
-    const access = new ClientAccess(target.workers, target.tls);
+  async readAgain({ workers, tls }: Servers): Promise<void> {
+    const access = new ClientAccess(workers, tls);
     try {
       for (const [key, value] of this.#kept) {
         const result = await until(`an answer to a read of ${key}`, async () => {
@@ -81,10 +82,7 @@ class StoreWorkload implements Workload {
           return said.kind === 'answered' ? { value: said.result } : undefined;
         });
         if (result.value !== value)
-          find({
-            verdict: 'invalid',
-            report: `${key} was ${value} until its chapter ended, and is ${String(result.value)} now`,
-          });
+          throw new WrongAnswer(`${key} was ${value} until its chapter ended, and is ${String(result.value)} now`);
       }
     } finally {
       await access.close();

@@ -3,8 +3,11 @@ import type { Access } from '../../net/security.ts';
 import type { ServerPids } from './memory.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
 
-export interface Target {
-  readonly clusterFile: string;
+/** Counts by what they count, in words. They show that the run did what it claims to have tried. */
+export type Figures = Readonly<Record<string, number>>;
+
+/** How clients reach a cluster. */
+export interface Servers {
   /** Addresses. */
   readonly workers: readonly string[];
   /** Addresses of the workers' HTTP ports, if they are known. */
@@ -12,6 +15,10 @@ export interface Target {
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;
+}
+
+export interface Target extends Servers {
+  readonly clusterFile: string;
   /** Part of every key. No key of somebody else may have it. */
   readonly prefix: string;
   /** The run goes on until there were so many faults. */
@@ -23,5 +30,7 @@ export interface Target {
    * `isValid` when the chapters before have been read again and judged.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
+  /** If it has an archive: restores that into a new cluster, which runs until `judge` has ended. */
+  restore?(judge: (restored: Servers) => Promise<void>): Promise<Figures>;
   end(): Promise<void>;
 }

@@ -1,16 +1,13 @@
 /** Clients that use a cluster in one way while it is harmed, with the judge of what they are told. */
 import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
-import type { Target } from './target.ts';
+import type { Figures, Servers, Target } from './target.ts';
 
 /** Why a run is not valid. */
 interface Finding {
   readonly verdict: 'invalid' | 'unknown';
   readonly report: string;
 }
-
-/** Counts by what they count, in words. They show that the run did what it claims to have tried. */
-export type Figures = Readonly<Record<string, number>>;
 
 export interface WorkloadContext {
   readonly target: Target;
@@ -30,8 +27,8 @@ export interface Workload {
   closePhase(): Promise<void>;
   /** Stops the clients, and judges the rest. */
   finish(): Promise<void>;
-  /** After `finish`, if nothing was found: looks whether what was written long ago is still there. */
-  readAgain(): Promise<void>;
+  /** After `finish`, if nothing was found: looks whether what was written long ago is there, in the target or a restore of it. */
+  readAgain(servers: Servers): Promise<void>;
   figures(): Figures;
   /** Never rejects. After a valid run it removes what it has written. */
   close(isValid: boolean): Promise<void>;

@@ -44,13 +44,20 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 
-test('streams and consumer groups, while all servers are killed: valid, and records were in packs', async () => {
+test('streams and consumer groups, while all servers are killed and the archive is harmed: valid, also restored', async () => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
-  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workloads', 'streams,groups'];
+  const faults = 'kill-all,archive-cut,clock-step,copy';
+  const args = ['--seconds', '1', '--seed', '7', '--faults', faults, '--workloads', 'streams,groups'];
   const stdout = await succeed('stress', ...args, '--out-dir', out);
   const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));
-  for (const what of ['streams: messages read live', 'groups: delivered again', 'packs written, at least'])
+  for (const what of [
+    'streams: messages read live',
+    'groups: delivered again',
+    'packs written, at least',
+    'archive: objects harmed for good',
+    'archive: entries restored, at least',
+  ])
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 

@@ -13,7 +13,8 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import type { Figures, Servers } from '../target.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
 import { GroupJudge } from './group-judge.ts';
 import { messageOf } from './messages.ts';
 
@@ -105,12 +106,17 @@ class GroupsWorkload implements Workload {
   }
 
   /** The dead letters have been in packs for long. */
-  async readAgain(): Promise<void> {
+  async readAgain({ workers }: Servers): Promise<void> {
+    await using client = await Client.connect({ workers });
+    const logs = new NamedLogs(client);
     let count: number | null = null;
     this.#clients.repeat(async () => {
       await this.#clients.call('read', async () => {
+        const floor = (await logs.log(JOBS).group('stress', GROUP).status())?.floor;
+        if (floor !== this.#counts.appended)
+          throw new WrongAnswer(`the group was done with ${this.#counts.appended} jobs, and is with ${floor} now`);
         const indexes = new Set<number>();
-        for await (const { bytes } of this.#deadLetters.read()) {
+        for await (const { bytes } of logs.log(GROUP.deadLetter).read()) {
           const letter = parseDeadLetter(bytes);
           checkJob(letter);
           indexes.add(letter.index);

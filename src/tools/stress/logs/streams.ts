@@ -9,7 +9,8 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import type { Figures, Servers } from '../target.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamJudge } from './stream-judge.ts';
 
@@ -132,10 +133,10 @@ class StreamsWorkload implements Workload {
   }
 
   /** Reads all that is kept, at each worker. */
-  async readAgain(): Promise<void> {
-    let reading = this.#streams.length * this.#http.length;
+  async readAgain({ http = [] }: Servers): Promise<void> {
+    let reading = this.#streams.length * http.length;
     for (const one of this.#streams)
-      for (const worker of this.#http) {
+      for (const worker of http) {
         const bookmarks = [...one.bookmarks];
         this.#clients.repeat(async () => {
           const ending = await this.#catchUp(one, worker, bookmarks[0]!);

@@ -9,7 +9,8 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import type { Figures, Servers } from '../target.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
 import { EVENTS } from './events.ts';
 import { type Answer, TypedJudge } from './judge.ts';
 import type { stressMachine } from './machine.ts';
@@ -88,10 +89,13 @@ class TypedWorkload implements Workload {
     judge.finish(await this.#remotes[0]!.queries.count());
   }
 
-  async readAgain(): Promise<void> {
+  async readAgain({ workers }: Servers): Promise<void> {
+    await using client = await Client.connect({ workers });
     const judge = new TypedJudge(0);
-    for await (const { bytes } of this.#logs.log(EVENTS).read()) judge.event(JSON.parse(Buffer.from(bytes).toString()));
+    for await (const { bytes } of new NamedLogs(client).log(EVENTS).read())
+      judge.event(JSON.parse(Buffer.from(bytes).toString()));
     judge.finish(this.#judge.counts.events);
+    judge.finish(await machineClient<StressMachine>(client).queries.count());
   }
 
   figures(): Figures {

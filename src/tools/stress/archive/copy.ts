@@ -1,0 +1,62 @@
+/** Starts a second cluster on a copy of the disks, as somebody does for a trial. It sees the same store, and is not told to keep out. */
+import { existsSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { majority } from '../../../core/quorum.ts';
+import { splitAddress } from '../../../net/address.ts';
+import { freePorts } from '../../../net/free-ports.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { clusterFileIn, LocalCluster } from '../../cluster/local-cluster.ts';
+import { scratchDirectory } from '../../cluster/scratch.ts';
+import { until } from '../../cluster/until.ts';
+
+/** Resolves when the copy has a leader that has noticed the other history, and has been ended. */
+export async function runCopy(cluster: Cluster): Promise<void> {
+  const scratch = scratchDirectory();
+  const copy = await layOut(cluster, scratch.path);
+  const { id } = copy.workers[0]!;
+  try {
+    await copyDisks(cluster, copy);
+    await copy.startAll();
+    await until('the copy to keep out of the archive', async () =>
+      (await copy.workerStatus(id))?.troubles?.find(({ code }) => code === 'other-history'),
+    );
+  } finally {
+    await Promise.all([...copy.processes.values()].map((server) => server.killHard()));
+    scratch.remove();
+  }
+}
+
+/** A majority of the scribes and one worker. They keep their addresses, and listen elsewhere. */
+async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster> {
+  const ports = await freePorts(2 * cluster.scribes.length + 4);
+  const take = (): string => `127.0.0.1:${ports.pop()}`;
+  const scribes = cluster.scribes
+    .slice(0, majority(cluster.scribes.length))
+    .map((scribe) => ({ ...scribe, behind: take(), admin: take(), directory: join(directory, scribe.id) }));
+  const workers = [{ ...cluster.workers[0]!, behind: take(), admin: take(), redis: take(), http: take() }];
+  const query = [...scribes, ...workers].map(
+    (it) => `${splitAddress(it.address).port}=${splitAddress(it.behind).port}`,
+  );
+  const network = `${new URL('../../cluster/other-network.js', import.meta.url)}?${query.join('&')}`;
+  const { nodeFlags = [] } = cluster.options;
+  return new LocalCluster(
+    { clusterId: cluster.clusterId, directory, scribes, workers },
+    { ...cluster.options, nodeFlags: [...nodeFlags, '--import', network], logPrefix: 'copy-' },
+  );
+}
+
+/** The scribes stand still meanwhile, which stands in for a snapshot of their volumes. */
+async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
+  const { id: worker } = copy.workers[0]!;
+  await cp(cluster.clusterFile, clusterFileIn(copy.directory));
+  if (existsSync(join(cluster.directory, worker)))
+    await cp(join(cluster.directory, worker), join(copy.directory, worker), { recursive: true });
+  for (const { id } of copy.scribes) cluster.process(id).kill('SIGSTOP');
+  try {
+    for (const [position, { directory }] of copy.scribes.entries())
+      await cp(cluster.scribes[position]!.directory, directory, { recursive: true });
+  } finally {
+    for (const { id } of copy.scribes) cluster.process(id).kill('SIGCONT');
+  }
+}

@@ -1,0 +1,56 @@
+/** The end of a run with an archive: a new cluster is made from the store alone. */
+import { logsFigures } from '../../../apps/logs/server/status.ts';
+import { ANYBODY } from '../../../net/rpc/status-queries.ts';
+import { archiveFigures } from '../../../ops/archive/service/status.ts';
+import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
+import { scriptorium } from '../../cluster/command.ts';
+import { until } from '../../cluster/until.ts';
+import { WrongAnswer } from '../answers.ts';
+import type { Figures, Servers } from '../target.ts';
+import type { HarmedStore } from './harmed-store.ts';
+
+/** `options`: how servers without an archive are started. Rejects with WrongAnswer if what is called archived cannot be restored. */
+export async function judgeRestore(
+  cluster: Cluster,
+  store: HarmedStore,
+  options: ClusterOptions,
+  judge: (restored: Servers) => Promise<void>,
+): Promise<Figures> {
+  const leader = async () => await cluster.workerStatus((await cluster.leader()).id);
+  const before = await until('the status of the leader', leader);
+  await until('the archive to have all that is committed', async () =>
+    (archiveFigures(await leader())?.progress?.index ?? 0) >= before.commitIndex ? true : undefined,
+  );
+  const { harmed, mended } = store.counts;
+  // The scrubber is slow on purpose. What the scribes no longer have stays harmed, and lies before the newest snapshot.
+  const verified = await scriptorium('archive', 'verify', '--mend', '--cluster', cluster.clusterFile);
+  const initFlags = [...(options.initFlags ?? []), '--from', store.url];
+  const restored = await Cluster.create({
+    ...options,
+    scribes: 1,
+    workers: 1,
+    initFlags,
+    logPrefix: 'restored-',
+  }).catch((cause: Error) => {
+    const message = `the archive cannot be restored: ${cause.message}\n${verified.stdout}${verified.stderr}`;
+    throw /\b(CORRUPT|RANGE_GONE|BAD_SNAPSHOT):/.test(cause.message) ? new WrongAnswer(message) : new Error(message);
+  });
+  try {
+    await restored.startAll();
+    const { address, http } = await restored.leader();
+    await judge({ workers: [address], http: [http], access: ANYBODY, tls: undefined });
+  } catch (error) {
+    (error as Error).message = `in the restored cluster: ${(error as Error).message}`;
+    throw error;
+  } finally {
+    await restored.end();
+  }
+  const storage = logsFigures(before)?.storage;
+  return {
+    'archive: objects harmed for good': harmed,
+    'archive: mended by the leader': mended,
+    'archive: mended by `archive verify`': store.counts.mended - mended,
+    ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),
+    'archive: entries restored, at least': before.commitIndex,
+  };
+}

@@ -1,0 +1,53 @@
+/** The wall clocks of a cluster under faults, and the judge of what the log makes of them. */
+import { renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { committedCommands } from '../../ops/operator/control/committed-commands.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { until } from '../cluster/until.ts';
+import { WrongAnswer } from './answers.ts';
+
+const TOLERANCE_MILLIS = 5000;
+
+export class Clocks {
+  /** For each server. */
+  readonly nodeFlags: readonly string[];
+  readonly #file: string;
+  #aheadMillis = 0;
+
+  constructor(directory: string) {
+    this.#file = join(directory, 'clock');
+    const query = new URLSearchParams({ shared: this.#file });
+    this.nodeFlags = ['--import', `${new URL('../cluster/clock-jump.js', import.meta.url)}?${query}`];
+    this.step(0);
+  }
+
+  /** Sets all clocks forward, for good. */
+  step(millis: number): void {
+    this.#aheadMillis += millis;
+    writeFileSync(`${this.#file}.new`, String(this.#aheadMillis));
+    renameSync(`${this.#file}.new`, this.#file);
+  }
+
+  /** Resolves when new entries have the time that most clocks show. Rejects with WrongAnswer if they have a later one. */
+  async awaitLog(cluster: Cluster): Promise<void> {
+    await until("the log's time to follow the clocks", async () => {
+      const before = Date.now() + this.#aheadMillis;
+      const logged = await nextTimestamp(cluster);
+      const ahead = logged - Date.now() - this.#aheadMillis;
+      if (ahead > TOLERANCE_MILLIS) throw new WrongAnswer(`the log's time is ${ahead} ms ahead of most clocks`);
+      return logged >= before - TOLERANCE_MILLIS || undefined;
+    });
+  }
+}
+
+/** Of the next command that is committed; 0 if none comes soon. */
+async function nextTimestamp(cluster: Cluster): Promise<number> {
+  const status = await cluster.workerStatus((await cluster.leader()).id);
+  if (status === undefined) return 0;
+  const signal = AbortSignal.timeout(TOLERANCE_MILLIS);
+  const scribes = cluster.scribes.map(({ address }) => address);
+  const options = { clusterId: cluster.clusterId, scribes, from: status.commitIndex + 1, live: true, signal };
+  for await (const command of committedCommands({ ...options, tls: cluster.tls }))
+    return command.timestampMillis;
+  return 0;
+}
