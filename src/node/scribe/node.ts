@@ -368,6 +368,7 @@ export class ScribeNode {
         peers: () => (running.core.mayStore ? peerAddressesOf(running.core.peers.configuration, storageUuid) : null),
         enough: () => Math.max(1, others().length - storageOf(running.core.peers.configuration).quorum + 1),
         ...factsOfLog(running, journal),
+        maxLocalBytes: options.maxLocalBytes,
         hasSpaceFor: (bytes) => start.hasSpaceFor(bytes),
         headroomBytes: async () => start.headroomForPacks(await measured()),
         freeBytes: async () => (await measured()) + store.files.folder.reservedBytes,

@@ -42,6 +42,11 @@ export interface ScribeNodeOptions extends ServerOptions {
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;
+  /**
+   * If the archive has tiering: bytes of packs above which this scribe leaves the oldest to it, even if its disk has more room.
+   * @defaultValue half of the space beside the log, which is also the most
+   */
+  readonly maxLocalBytes?: number | undefined;
 }
 
 export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
@@ -54,4 +59,5 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   electionTimeoutMillis: NUMBER,
   maxLeaseMillis: NUMBER,
   maxUnarchivedBytes: integer(0),
+  maxLocalBytes: integer(1),
 });

@@ -104,6 +104,12 @@ const options = {
     maximum: 1024 ** 3,
     unit: 'MiB',
   }),
+  maxLocalMib: integer({
+    description: 'With tiering: packs above which the oldest are left to the archive; at most half of the disk.',
+    minimum: 1,
+    maximum: 1024 ** 3,
+    unit: 'MiB',
+  }),
   logLevel,
   json,
 };
@@ -208,6 +214,7 @@ export const scribe = defineCommand({
       electionTimeoutMillis: settings.electionTimeoutMillis,
       maxLeaseMillis: settings.maxLeaseMillis,
       maxUnarchivedBytes: settings.maxUnarchivedMib * 1024 * 1024,
+      maxLocalBytes: settings.maxLocalMib && settings.maxLocalMib * 1024 * 1024,
       logger: log,
     };
     const node = await startNode(nodeOptions, nonVoter);

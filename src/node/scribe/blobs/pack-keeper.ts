@@ -38,6 +38,8 @@ export interface KeeperOptions {
   /** The same by the log on this disk. */
   loggedColdThrough(): number;
   hasTiering(): boolean;
+  /** See `ScribeNodeOptions`. */
+  readonly maxLocalBytes?: number | undefined;
   /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
   headroomBytes(): Promise<number>;
   /** Measures how many bytes the file system has free, with the reserve. */
@@ -268,7 +270,9 @@ export class PackKeeper {
 
   #bytesAbove(share: number): number {
     if (this.#spaceBytes === undefined) return 0;
-    return this.files.packs.reduce((sum, { size }) => sum + size, -Math.floor(share * this.#spaceBytes));
+    const { maxLocalBytes = Number.POSITIVE_INFINITY, hasTiering } = this.#options;
+    const spaceBytes = hasTiering() ? Math.min(this.#spaceBytes, maxLocalBytes / SHARE.evictAbove) : this.#spaceBytes;
+    return this.files.packs.reduce((sum, { size }) => sum + size, -Math.floor(share * spaceBytes));
   }
 
   async #evict(ids: readonly number[]): Promise<void> {
