@@ -212,6 +212,8 @@ export const identifier = text(IDENTIFIER);
 export const url = text({ placeholder: 'url', rule: 'a URL', test: (value) => value !== '' });
 export const jsonText = text({ placeholder: 'json', rule: 'JSON', test: isJson });
 export const filePath = text(pathOf('file'));
+/** Where a command writes its result: for most a file. */
+export const outputPath = text({ ...pathOf('path'), rule: 'a path' });
 export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);
 export const clusterIdentifiers = list(CLUSTER_ID);

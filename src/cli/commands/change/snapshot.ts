@@ -5,7 +5,7 @@ import { scribeIn } from '../../../net/rpc/status-queries.ts';
 import { exportSnapshot } from '../../../ops/operator/archive/export.ts';
 import { findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
-import { badOption, filePath, toggle, url } from '../../options/options.ts';
+import { badOption, filePath, outputPath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 
@@ -65,7 +65,7 @@ const exportSnapshotCommand = defineCommand({
   options: {
     cluster,
     tls,
-    out: url({ description: 'A folder or s3://BUCKET/PREFIX that has no archive yet.' }),
+    out: outputPath({ description: 'A folder or s3://BUCKET/PREFIX that has no archive yet.' }),
     archiveKey: filePath({
       description:
         "File with a key to encrypt with; that of the cluster's archive, if records must be read from there.",

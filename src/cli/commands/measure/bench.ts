@@ -40,6 +40,7 @@ import {
   integer,
   integers,
   list,
+  outputPath,
   type Settings,
   share,
   toggle,
@@ -136,7 +137,7 @@ const options = {
   transport,
   allowBuffered,
   html: filePath({ description: 'Write a page with charts and findings to this file.' }),
-  out: filePath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
+  out: outputPath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
   hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
 };
 

@@ -25,6 +25,7 @@ import {
   filePath,
   integer,
   type Option,
+  outputPath,
   refuse,
   type Settings,
   toggle,
@@ -77,7 +78,7 @@ const options = {
   basePort,
   transport,
   allowBuffered,
-  out: filePath({ description: 'Write the report to this file, as JSON.' }),
+  out: outputPath({ description: 'Write the report to this file, as JSON.' }),
   html: filePath({ description: 'Write the report as a page with charts to this file.' }),
 };
 

@@ -3,14 +3,14 @@ import { checkCluster, type Verdict } from '../../../ops/operator/monitor/check.
 import { writeReport } from '../../../ops/operator/monitor/report.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
-import { filePath } from '../../options/options.ts';
+import { outputPath } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
 import { findingLines } from './status.ts';
 
 const options = {
   ...clusterContacts,
-  out: filePath({ description: 'Write what a bug report needs into this new file: no keys, commands or state.' }),
+  out: outputPath({ description: 'Write what a bug report needs into this new file: no keys, commands or state.' }),
   json,
 };
 

@@ -12,7 +12,7 @@ import { describePoint } from '../../../ops/operator/archive/wording.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
 import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
+import { badOption, filePath, integer, outputPath, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
 import { archiveKey, archiveSource } from '../archive/options.ts';
@@ -124,7 +124,7 @@ const exportCommand = defineCommand({
   options: {
     backup: archiveSource({ description: 'What `snapshot export` has written, or another archive.', defaultValue: '' }),
     archiveKey,
-    out: filePath({ description: 'File to write; it must not exist.' }),
+    out: outputPath({ description: 'File to write; it must not exist.' }),
     json,
   },
   async run({ backup, archiveKey: keyFile, out, json: asJson }) {
