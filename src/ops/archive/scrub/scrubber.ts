@@ -110,7 +110,7 @@ export class Scrubber {
         if (name === start) isDead = deadBy(head.packs);
       }
       for (const id of packs) if (isDead(id)) packs.delete(id);
-      for (const piece of logOf(stretch, this.#parts.nowMillis())) {
+      for (const piece of logOf(stretch)) {
         if (piece.lastIndex > archivedIndex()) continue;
         if (!('lastMillis' in piece)) {
           await this.#hole(piece, effort);
@@ -224,10 +224,10 @@ export class Scrubber {
     return this.examine({ kind: 'log', key: rangeOf(name), neededAt: name.lastIndex - 1, read, mend }, effort);
   }
 
-  async #hole(hole: Hole, effort: Effort): Promise<void> {
+  async #hole(hole: ToldHole, effort: Effort): Promise<void> {
     const key = rangeOf(hole);
     const read = async (): Promise<null> => {
-      if (await this.#isCovered(hole)) return null;
+      if (this.#parts.nowMillis() >= (hole.untilMillis ?? Infinity) || (await this.#isCovered(hole))) return null;
       throw new ScriptoriumError('RANGE_GONE', `${key} are missing from the archive`);
     };
     await this.examine(
@@ -253,10 +253,13 @@ export class Scrubber {
   }
 }
 
+/** It is no fault any more from the time `untilMillis` on. */
+type ToldHole = Hole & { readonly untilMillis?: number };
+
 const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firstIndex} to ${lastIndex}`;
 
 /** The segments of a stretch and the holes between them, in order. */
-function* logOf({ start, next, segments }: Stretch, nowMillis: number): Generator<SegmentName | Hole, void> {
+function* logOf({ start, next, segments }: Stretch): Generator<SegmentName | ToldHole, void> {
   const [from, until] = [start?.index ?? 0, next?.index ?? Number.POSITIVE_INFINITY];
   const own = segments.filter(({ firstIndex, lastIndex }) => lastIndex > from && firstIndex <= until);
   let end = from;
@@ -266,6 +269,6 @@ function* logOf({ start, next, segments }: Stretch, nowMillis: number): Generato
     end = Math.max(end, name.lastIndex);
   }
   // A hole that ends at a snapshot is what a gap leaves, which is told for a day.
-  if (next !== null && end > 0 && end < until && nowMillis - next.millis < DAY_MILLIS)
-    yield { firstIndex: end + 1, lastIndex: until };
+  if (next !== null && end > 0 && end < until)
+    yield { firstIndex: end + 1, lastIndex: until, untilMillis: next.millis + DAY_MILLIS };
 }
