@@ -162,6 +162,7 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
 const running = (service: ServiceStatus): Partial<WorkerStatus> => ({ services: { service } });
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
 const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
+const SCRUB = { passed: 0, mended: 0, damaged: 0, missing: 0, lostPacks: 0, fault: 'quoted' };
 const LOGS = { count: 1, bytes: 1, largest: [], busiest: [] };
 const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({
@@ -424,6 +425,21 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
   ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
   ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
+  [
+    'damage in the archive',
+    archiving({ scrub: { ...SCRUB, damaged: 2 } }),
+    'damaged-archive',
+    'the cluster',
+    /2 damaged/,
+  ],
+  ['a lost pack', archiving({ scrub: { ...SCRUB, lostPacks: 1 } }), 'lost-pack', 'the cluster', /1 pack/],
+  [
+    'a closed store',
+    { w2: running(archiveStatus({ ...ARCHIVE, reachError: 'quoted' })) },
+    'unreachable-archive',
+    'worker w2',
+    /store/,
+  ],
   [
     'a missing key',
     { w2: running(archiveStatus({ ...ARCHIVE, key: 'missing' })) },

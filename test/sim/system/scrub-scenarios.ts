@@ -137,12 +137,17 @@ export async function tiering(world: World): Promise<void> {
   const turnOff = () => succeeds(admin.changeMembers({ kind: 'archive', archive: null }));
   demand(!(await turnOff()), 'copy-given-up', () => 'the archive is off before all packs are back');
 
+  const ending = random.pick(['with tiering', 'without tiering', 'as a copy']);
+  world.note(`the last pack comes back ${ending}`);
+  if (ending === 'without tiering') await admin.changeMembers({ kind: 'archive', archive: ARCHIVE });
   bucket.objects.set(firstKey, copy);
-  await soon(
-    'archive-stalls',
-    'the snapshot is archived',
-    () => keysIn('snapshots').length > snapshots && progress()?.scrub?.lostPacks === 0,
-  );
+  if (ending === 'as a copy') {
+    cluster.workerOptions = { ...cluster.workerOptions, archive: { readOnly: true } };
+    stage.restartWorkers();
+  } else {
+    const isArchived = () => keysIn('snapshots').length > snapshots && progress()?.scrub?.lostPacks === 0;
+    await soon('archive-stalls', 'the snapshot is archived', isArchived);
+  }
   await soon('no-way-out', 'the archive is off', turnOff);
   demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
   bucket.objects.clear();

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { NAMED_LOGS } from '../../../../src/apps/logs/module.ts';
 import { type Batch, lastIndex } from '../../../../src/core/types.ts';
 import { Client } from '../../../../src/node/client/client.ts';
 import { ScribeNode } from '../../../../src/node/scribe/node.ts';
@@ -11,6 +12,7 @@ import { ArchiveKey, newKeyText } from '../../../../src/ops/archive/format/key.t
 import { openStore } from '../../../../src/ops/archive/store/open.ts';
 import { withArchive } from '../../../../src/ops/operator/archive/open.ts';
 import { type RestoreOptions, restoreFromArchive } from '../../../../src/ops/operator/archive/restore.ts';
+import { withRestoredState } from '../../../../src/ops/operator/archive/restored-state.ts';
 import { verifyArchive } from '../../../../src/ops/operator/archive/verify.ts';
 import { withDirectoryHistory } from '../../../../src/ops/operator/control/log-source.ts';
 import { firstEntry, readClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
@@ -95,6 +97,12 @@ test('restoring', async (context) => {
     assert.deepEqual([state, snapshotIndex], ['acde!', 0]);
     const named = (await logIn(join(root, 'a'))).flatMap(({ configuration }) => configuration ?? []);
     assert.deepEqual(named, [{ scribes: cluster.scribes }, { scribes: cluster.scribes }]);
+  });
+
+  await context.test("can ask the state that it ends with, by the archive's own code", async () => {
+    const restored = await restore(archive, { until: { index: b + 1 } });
+    const state = await withRestoredState(archive, restored, NAMED_LOGS, (read) => read(Uint8Array.of(1)));
+    assert.equal(Buffer.from(state).toString(), 'abc');
   });
 
   await context.test('gives another host the same log, although the archive has grown', async () => {
