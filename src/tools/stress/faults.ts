@@ -12,12 +12,12 @@ import { Random } from './random.ts';
 import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
 /** What a cluster depends on beside its servers and their disks. */
-interface Surroundings {
+interface Environment {
   readonly clocks: Clocks;
   readonly store: HarmedStore;
 }
 
-export type Fault = (cluster: Cluster, random: Random, surroundings: Surroundings) => Promise<string>;
+export type Fault = (cluster: Cluster, random: Random, environment: Environment) => Promise<string>;
 
 /** Of an operator's command. */
 const ATTEMPTS = 5;
