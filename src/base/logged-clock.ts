@@ -44,8 +44,10 @@ export class LoggedClock {
   /** A timer for whoever waits for a logged time. If a test moves the time, it fires early. */
   readonly setTimer: Clock['setTimer'] = (millis, callback) => this.#clock.setTimer(millis, callback);
 
-  /** Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log. */
+  /** Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log, or 0 if it has none yet. */
   stamp(atLeastMillis: number): number {
+    // A new cluster whose scribes tell no time has only this clock to begin with.
+    if (atLeastMillis === 0 && !this.#isSet) this.heard(this.#clock.wallMillis());
     if (atLeastMillis > this.#loggedMillis) this.heard(atLeastMillis);
     const at = this.#clock.now();
     this.#isSet = true;

@@ -50,3 +50,9 @@ test('P34 among scribes that tell no time, a leader goes on from the last entry'
   clock.advance(5000);
   assert.equal(logged.stamp(last), last + 5000);
 });
+
+test('P34 among scribes that tell no time, a new log begins with the clock of its leader', () => {
+  const { clock, logged } = start();
+  clock.advance(DAY);
+  assert.equal(logged.stamp(0), clock.wallMillis());
+});

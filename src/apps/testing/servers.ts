@@ -37,7 +37,6 @@ export class Servers {
   /** Resolves when a worker leads. */
   static async start(release: Release, options: ServersOptions): Promise<Servers> {
     const rig = await Rig.create();
-    rig.file = { ...rig.file, createdMillis: options.clock.wallMillis() };
     const servers = new Servers(release, rig, options);
     try {
       await rig.format();

@@ -14,3 +14,7 @@ test('a later restore leaps further', () => {
   const leaps = [BEHIND, WRITTEN, WRITTEN + 1, FAR_AHEAD].map((now) => indexLeap(WRITTEN, now));
   assert.ok(leaps.every((leap, at) => leap > (leaps[at - 1] ?? MIN_LEAP - 1)));
 });
+
+test('a log that has only its first entry, which has no time, does not count as decades old', () => {
+  assert.ok(indexLeap(0, WRITTEN) < 2 * MIN_LEAP);
+});

@@ -1,6 +1,10 @@
 /** P34: clocks are set wrong, one by one and all together. The log's time is judged by the timestamps of records, and by what expires. */
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
+import { spansOf } from '../../../src/ops/archive/plan/spans.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
+import { archiveOf, demandLevel, leaderOf, start } from './archive-scenarios.ts';
 import { Cluster, type Server } from './cluster.ts';
 import type { SystemMutant } from './mutants.ts';
 import { begin, exportSnapshot, restoreExport, snapshot } from './stage.ts';
@@ -153,7 +157,39 @@ export async function restorersClock(world: World): Promise<void> {
   demand(!(await cluster.findings()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
 }
 
+/** An operator whose clock is ahead makes a cluster. Its archive, which is slow, begins when the cluster has really begun. */
+export async function foundersClock(world: World): Promise<void> {
+  const before = world.wallMillis;
+  world.bucket.maxDelayMillis = 500;
+  const scene = await start(world, (cluster) => {
+    cluster.file = { ...cluster.file, createdMillis: before + WEEKS };
+  });
+  const isArchived = async (): Promise<boolean> => {
+    const { lagMillis = 0, index } = archiveFigures(leaderOf(scene.cluster))?.progress ?? {};
+    demand(lagMillis < DAY_MILLIS, 'wrong-findings', () => `the archive is said to lag by ${lagMillis} ms`);
+    return Boolean(index);
+  };
+  await world.until(60_000, isArchived, 50);
+  await demandLevel(scene);
+  const { first, last } = spansOf(await listingOf(archiveOf(scene)))[0]!;
+  const isRight = before <= first.millis && last.millis <= world.wallMillis;
+  demand(isRight, 'one-clock-decides', () => `the archive goes from ${first.millis} to ${last.millis}`);
+}
+
 export const CLOCK_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: "the first entry is stamped by the operator's clock",
+    scenario: 'foundersClock',
+    caughtBy: 'one-clock-decides',
+    seed: 1,
+    patches: [
+      {
+        file: 'ops/operator/files/cluster-file.js',
+        find: 'timestampMillis: 0',
+        replace: 'timestampMillis: file.createdMillis',
+      },
+    ],
+  },
   {
     name: "a restore stamps its entries by the operator's clock",
     scenario: 'restorersClock',

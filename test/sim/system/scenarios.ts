@@ -4,7 +4,7 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
-import { agedSnapshot, clocks, loneClock, restorersClock } from './clock-scenarios.ts';
+import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
@@ -472,6 +472,7 @@ export const SCENARIOS = {
   clocks,
   loneClock,
   agedSnapshot,
+  foundersClock,
   restorersClock,
   rot,
   lostObjects,

@@ -45,11 +45,15 @@ export interface SnapshotHead {
   readonly packs: SnapshotPacks;
 }
 
+/** The first entry of a cluster has no time, and counts as made with the next. */
+export const firstMillisOf = (batches: readonly Batch[]): number =>
+  batches.find(({ timestampMillis }) => timestampMillis > 0)?.timestampMillis ?? 0;
+
 export function nameOfSegment(batches: readonly Batch[]): SegmentName {
   const [first, last] = [batches[0], batches.at(-1)];
   if (first === undefined || last === undefined) throw badFrame('a segment without batches');
   checkAdjacent(null, batches);
-  const [firstMillis, lastMillis] = [first.timestampMillis, last.timestampMillis];
+  const [firstMillis, lastMillis] = [firstMillisOf(batches), last.timestampMillis];
   return { firstIndex: first.firstIndex, lastIndex: lastIndex(last), firstMillis, lastMillis };
 }
 

@@ -10,6 +10,7 @@ import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } 
 import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, Guard } from '../archive.ts';
+import { firstMillisOf } from '../format/contents.ts';
 import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { prune } from '../prune.ts';
@@ -94,7 +95,7 @@ export class Uploader {
     const isLevel = this.#index !== null && this.#index >= this.#worker.commitIndex();
     return {
       index: this.#index,
-      lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis ?? now)),
+      lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
       snapshotIndex: this.#upkeep?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
       lastError: this.#attempts.error ?? this.#upkeep?.error ?? null,
@@ -103,7 +104,7 @@ export class Uploader {
   }
 
   committed(batch: Batch): void {
-    if (lastIndex(batch) > (this.#index ?? 0)) this.#oldestMillis ??= batch.timestampMillis;
+    if (lastIndex(batch) > (this.#index ?? 0)) this.#oldestMillis ||= batch.timestampMillis;
     this.#tail.add(batch);
   }
 
@@ -255,8 +256,8 @@ export class Uploader {
           () => this.#gather(after, signal),
           isGone,
         );
-        const [first, last] = [batches[0]!, batches.at(-1)!];
-        this.#oldestMillis = Math.min(this.#oldestMillis ?? first.timestampMillis, first.timestampMillis);
+        const [firstMillis, last] = [firstMillisOf(batches), batches.at(-1)!];
+        this.#oldestMillis = Math.min(this.#oldestMillis || firstMillis, firstMillis);
         const needing = () => prerequisites.ofSegment(batches);
         const packs = await this.#attempts.repeat('packs and code', signal, needing, isGone);
         await putting;

@@ -30,7 +30,7 @@ import { createFile, makeDirectory, replaceFile } from './directories.ts';
 export interface ClusterFile {
   readonly schema: 1;
   readonly clusterId: string;
-  /** When the cluster was created, in milliseconds since 1970. The first log entry has the same timestamp. */
+  /** When the cluster was created, in milliseconds since 1970, by the clock of the machine that did it. */
   readonly createdMillis: number;
   readonly scribes: readonly ScribeMember[];
   /** Initial quorum sizes. If absent, every quorum is a majority. */
@@ -222,11 +222,9 @@ export const firstEntry = ({ restored }: ClusterFile): EntryId =>
 export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =>
   quorums === undefined ? { scribes } : { scribes, quorums };
 
+/** It has no time: this machine's clock may be ahead, and the log's time never goes back. */
 const genesis = (file: ClusterFile): Batch =>
-  encodeConfigurationBatch(
-    { term: FIRST_TERM, firstIndex: 1, timestampMillis: file.createdMillis },
-    firstMembers(file),
-  );
+  encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));
 
 function parseCluster(value: unknown, source: string): ClusterFile {
   const bad = (rule: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source}: ${rule}`);

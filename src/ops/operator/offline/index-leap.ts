@@ -16,12 +16,13 @@ const SCATTER = 2 ** 31;
 /**
  * How many indexes to leave out after the last entry that survives: a million for each second since it was written. So a
  * second restore from the same backup begins above the first one, too. Where the clock cannot keep two restores apart, because
- * it is behind the log or too far ahead, chance does.
+ * it is behind the log or too far ahead, or the log has no time yet, chance does.
  */
 export function indexLeap(writtenMillis: number, nowMillis: number): number {
+  const scattered = (leap: number): number => leap + Math.floor(random() * SCATTER);
+  if (writtenMillis === 0 || nowMillis < writtenMillis) return scattered(MIN_LEAP);
   const leap = MIN_LEAP + SCATTER + ENTRIES_PER_MILLI * (nowMillis - writtenMillis);
-  if (nowMillis >= writtenMillis && leap <= MAX_LEAP) return leap;
-  return (leap > MAX_LEAP ? MAX_LEAP : MIN_LEAP) + Math.floor(random() * SCATTER);
+  return leap <= MAX_LEAP ? leap : scattered(MAX_LEAP);
 }
 
 /** The most entries that one batch can count. */
