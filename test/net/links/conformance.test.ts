@@ -319,6 +319,17 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       for (const anonymous of unauthenticated) anonymous.destroy();
     });
 
+    it('N12: silent sockets lock nobody out when they come between others that talk', async () => {
+      const server = await serve({ ...LIMITS, maxConnections: 8 });
+      const silent = [];
+      for (let turn = 0; turn < 7; turn++) {
+        silent.push((await rawConnect(server.listener.port, context)).on('error', () => undefined));
+        (await dial(transport, server.address)).link!.send(pattern(10, 1));
+        await (await server.next(turn)).frameCount(1);
+      }
+      for (const socket of silent) socket.destroy();
+    });
+
     it('N21: a reason the other side gives holds no control characters', async () => {
       const { socket, far } = await rawPair();
       const reason = Buffer.from('bye\n\u001b[2J');

@@ -36,7 +36,11 @@ export class UwsLimiter {
     this.#unauthenticated.push(connection);
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
-    if (!isFull && this.#unauthenticated.length <= max) return;
+    const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
+    // Strangers that are no longer listed cannot be closed, and must not keep the newcomer out. They stay few all the same,
+    // since the list is emptied only when a stranger leaves.
+    const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
+    if (!isCrowded || isSpared) return;
     this.#turningOut = true;
     this.#unauthenticated.shift()?.close();
     this.#turningOut = false;
