@@ -5,16 +5,21 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { FAILING_JOB } from '../../base/troubles/kinds.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
 import { ADDRESS_PATTERN } from '../../wire/fields.ts';
 
 export const MAX_KNOWN_WORKERS = 16;
 
 export class KnownWorkers {
   readonly #file: string;
+  readonly #troubles: Troubles;
   #addresses: readonly string[];
   #isWriting = false;
+  #hasFailed = false;
 
-  constructor(directory: string) {
+  constructor(directory: string, troubles: Troubles) {
+    this.#troubles = troubles;
     this.#file = join(directory, 'workers');
     this.#addresses = read(this.#file);
   }
@@ -23,17 +28,19 @@ export class KnownWorkers {
     return this.#addresses;
   }
 
-  /** Writes the addresses down if they are new. A crash or a full disk may lose them. */
-  note(workers: readonly string[]): void {
+  /** Writes the addresses down unless the file has them. A crash may lose them. Never rejects. */
+  async note(workers: readonly string[]): Promise<void> {
     const addresses = workers.slice(0, MAX_KNOWN_WORKERS).toSorted();
-    if (this.#isWriting || addresses.length === 0 || addresses.join() === this.#addresses.join()) return;
+    const isWritten = !this.#hasFailed && addresses.join() === this.#addresses.join();
+    if (this.#isWriting || addresses.length === 0 || isWritten) return;
     this.#addresses = addresses;
     this.#isWriting = true;
-    void writeFile(this.#file, `${addresses.join('\n')}\n`)
-      .catch(() => {})
-      .finally(() => {
-        this.#isWriting = false;
-      });
+    const write = () => writeFile(this.#file, `${addresses.join('\n')}\n`);
+    this.#hasFailed = await this.#troubles.attempt(FAILING_JOB, 'it cannot note where the workers are', write).then(
+      () => false,
+      () => true,
+    );
+    this.#isWriting = false;
   }
 }
 

@@ -153,7 +153,7 @@ export class ScribeNode {
       configuration: () => this.#driver.core.configuration,
       isLed: () => this.#driver.core.leader !== null,
       workers: () => this.#links.workers,
-      known: new KnownWorkers(parts.directory),
+      known: new KnownWorkers(parts.directory, parts.metrics.troubles),
       call: parts.call,
     });
   }

@@ -62,7 +62,7 @@ export class WorkerSearch {
     const hasMoved = members.some((member) => member.storageUuid === storageUuid && member.address !== address);
     const isLed = this.#searching.isLed();
     const workers = this.#searching.workers().map((worker) => worker.address);
-    if (isLed) known.note(workers);
+    if (isLed) void known.note(workers);
     this.#failedSearches = hasMoved && !isLed ? this.#failedSearches + 1 : 0;
     if (!hasMoved && this.#calls) this.#call([]);
     const timeout = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;

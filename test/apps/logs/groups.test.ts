@@ -113,6 +113,9 @@ test('a dead letter that is refused stays, shows, and holds nothing up', async (
   const [two] = await take(2);
   await two.ack();
   assert.deepEqual(await group.status(), { floor: 0, lag: 1, pending: 1, trimmed: 0, refused: 1, deadLetters: 0 });
+  for (let count = 0; count < 30; count++) await local.logs.log('jobs').group(`slow-${count}`).create();
+  const { groups } = await groupSummary(async (query) => local.ask(query))();
+  assert.equal(groups?.lagging[0]?.name, 'mail', 'groups that lag more do not hide it');
   await local.logs.log('failed').delete({ fence });
   local.now += 100;
   await take(1);

@@ -133,6 +133,12 @@ export class Group {
     return oldest - 1;
   }
 
+  /** Whether the floor cannot rise without help. A refused dead letter stays pending, so it comes to be the oldest record. */
+  isStuck({ firstIndex }: Span): boolean {
+    const oldest = this.floor + 1;
+    return oldest < firstIndex || this.#pending.get(oldest)?.isRefused === true;
+  }
+
   status(span: Span): GroupStatus {
     let refused = 0;
     for (const { isRefused } of this.#pending.values()) refused += Number(isRefused);

@@ -132,12 +132,12 @@ export class Groups {
     }
   }
 
-  /** The groups that trimming has stopped, and then those that lag most. */
+  /** The groups that are stuck, and then those that lag most. */
   #lagging(): Lagging {
     const all = [...this.#byLog].flatMap(([log, groups]) => {
       const { records } = this.#logs.at(log);
       return groups.map((group) => {
-        const stopped = Number(group.floor + 1 < records.firstIndex);
+        const stopped = Number(group.isStuck(records));
         return { log, group, records, stopped, lag: group.lag(records) };
       });
     });
