@@ -436,6 +436,9 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'archiveLosses',
     caughtBy: 'archive-stalls',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/uploader.js', find: 'if (key !== null)', replace: 'if (false)' }],
+    patches: [
+      { file: 'ops/archive/service/uploader.js', find: 'if (key !== null)', replace: 'if (false)' },
+      { file: 'ops/archive/service/upkeep.js', find: '() => pass(effort)', replace: 'async () => {}' },
+    ],
   },
 ];
