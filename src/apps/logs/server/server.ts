@@ -137,6 +137,8 @@ export class LogServer implements Service {
 
   changed(): void {
     this.#packer.roleChanged();
+    // The configuration says which packs are cold, and it changes while no log does.
+    this.#summary.applied('');
     this.#planSweep();
   }
 
