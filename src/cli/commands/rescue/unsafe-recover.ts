@@ -68,7 +68,7 @@ function printPlan(plan: RecoveryPlan): void {
   if (snapshot !== null) print(`a snapshot of entries 1 to ${start} would be taken from ${snapshot.directory}`);
   const entries =
     through.index === start ? 'which has no entries after it' : `entries ${start + 1} to ${through.index}`;
-  print(`the log of ${isBeyondChosen ? 'the archive' : identity.scribeId} would be gone on with, ${entries}`);
+  print(`the new cluster would take the log of ${isBeyondChosen ? 'the archive' : identity.scribeId}, ${entries}`);
   for (const { index, term, knownBy } of missing)
     print(
       `entry ${index} of term ${term}, which ${knownBy} knows to be committed, is not in it; to go on with the log of ${knownBy}, name that directory alone`,

@@ -10,7 +10,7 @@ import { archiveFigures, describeArchive } from '../../../ops/archive/service/st
 import { mendArchive } from '../../../ops/operator/archive/mend.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
-import { describeHole, describeSpan } from '../../../ops/operator/archive/wording.ts';
+import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/wording.ts';
 import {
   type Contacts,
   findLeader,
@@ -149,7 +149,7 @@ function describe({ url, isWhole, spans, holes, faults, checked }: Verified): st
     `read ${url}: ${counts.join(', ')}`,
     ...spans.map((span) => `can be restored: ${describeSpan(span)}`),
     ...faults,
-    ...holes.map(describeHole),
+    ...holes.map(faults.length === 0 ? describeHole : describeUnusable),
     isWhole ? 'the archive is whole: no hole, no damage' : verdict,
   ].join('\n');
 }
