@@ -71,10 +71,11 @@ export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | 
   archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
 
 /** What a change of the voters leaves as it is. */
-const keptOf = ({ archive, coldThrough, hadArchive }: Configuration): Partial<Configuration> => ({
+const keptOf = ({ archive, coldThrough, hadArchive, wasRestored }: Configuration): Partial<Configuration> => ({
   ...(archive && { archive }),
   ...(coldThrough !== undefined && { coldThrough }),
   ...(hadArchive && { hadArchive }),
+  ...(wasRestored && { wasRestored }),
 });
 
 /** The configuration as if the cluster had never had an archive. */

@@ -159,6 +159,8 @@ export interface Configuration extends Voters {
   readonly coldThrough?: number;
   /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 19 reads. */
   readonly hadArchive?: true;
+  /** Set by a restore or a recovery, until there is an archive: only protocol 19 reads the mark that it has left in the log. */
+  readonly wasRestored?: true;
 }
 
 /** What all servers must agree on about the archive. It never holds a credential or a key. */

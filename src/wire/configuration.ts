@@ -86,9 +86,10 @@ const ARCHIVE = nullable(
 );
 
 /** The lowest version that can hold this configuration. */
-export function configurationVersion({ quorums, outgoing, target, archive, hadArchive }: Configuration): number {
+export function configurationVersion(configuration: Configuration): number {
+  const { quorums, outgoing, target, archive, hadArchive, wasRestored } = configuration;
   const second = outgoing ?? target;
-  if (archive !== undefined || hadArchive === true) return ARCHIVE_VERSION;
+  if (archive !== undefined || hadArchive === true || wasRestored === true) return ARCHIVE_VERSION;
   if (quorums !== undefined || second?.quorums !== undefined) return QUORUMS_VERSION;
   return second === undefined ? STABLE_VERSION : CHANGING_VERSION;
 }
@@ -105,6 +106,7 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
     if (second !== undefined) VOTERS.write(writer, second);
     if (version === ARCHIVE_VERSION) ARCHIVE.write(writer, configuration.archive ?? null);
     if (configuration.archive !== undefined) writer.u64(configuration.coldThrough ?? 0);
+    else if (version === ARCHIVE_VERSION) writer.u8(Number(configuration.hadArchive === true));
     return;
   }
   SET.write(writer, configuration.scribes);
@@ -134,7 +136,7 @@ function readBothVoters(reader: ByteReader): Configuration {
 function readWithArchive(reader: ByteReader): Configuration {
   const voters = readBothVoters(reader);
   const archive = ARCHIVE.read(reader);
-  if (archive === null) return { ...voters, hadArchive: true };
+  if (archive === null) return reader.flag() ? { ...voters, hadArchive: true } : { ...voters, wasRestored: true };
   const coldThrough = reader.u64();
   return { ...voters, archive, ...(coldThrough > 0 && { coldThrough }) };
 }

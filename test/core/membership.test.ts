@@ -180,7 +180,7 @@ describe('the archive in the configuration', () => {
       [{ scribes }, { kind: 'quorums', quorums: { commit: 1, vote: 3 } }],
       [joining, { kind: 'remove', scribeId: 'd' }],
     ];
-    for (const kept of [{ archive }, { hadArchive: true } as const])
+    for (const kept of [{ archive }, { hadArchive: true }, { wasRestored: true }] as const)
       for (const [from, change] of changes) {
         const steps = stepsOf(from, change);
         assert.notEqual(steps.length, 0);

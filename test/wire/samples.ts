@@ -103,6 +103,7 @@ export const BATCHES = {
     archive: { ...archive, tiering: true },
     coldThrough: 41,
   }),
+  'configuration-restored': encodeConfigurationBatch(place(9, 53), { ...configuration, wasRestored: true }),
   'configuration-archive-off': encodeConfigurationBatch(place(9, 53), { ...configuration, hadArchive: true }),
   'configuration-quorums-joint': encodeConfigurationBatch(place(9, 49), {
     scribes: changed,

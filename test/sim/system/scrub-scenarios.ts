@@ -1,5 +1,6 @@
 /** A store loses, cuts, damages and forbids. The archive is judged by what the store holds, and the scribes by their disks. */
 
+import { logsFigures } from '../../../src/apps/logs/server/status.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
 import { isFault, orFault } from '../../../src/ops/archive/reading.ts';
 import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
@@ -149,6 +150,7 @@ export async function tiering(world: World): Promise<void> {
     await soon('archive-stalls', 'the snapshot is archived', isArchived);
   }
   await soon('no-way-out', 'the archive is off', turnOff);
+  await soon('no-way-out', 'the status shows no cold bytes', () => !logsFigures(leaderOf(cluster))?.storage?.coldBytes);
   demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
   bucket.objects.clear();
   await stage.read();

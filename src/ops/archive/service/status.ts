@@ -134,7 +134,7 @@ const checkScrub = ({
         ? `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`
         : null,
     detail: fault ?? undefined,
-    costs: 'the moments that need them cannot be restored; a new snapshot is taken for the later ones',
+    costs: 'the moments that need them cannot be restored; later ones can, once a new snapshot is archived',
     remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
   },
   {

@@ -386,7 +386,7 @@ function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis:
   let firstIndex = id.index + 1;
   // It is for the new scribes to move the log's time: this machine's clock may be wrong.
   const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: lastMillis });
-  const own = { ...(archive && { archive }), ...(coldThrough && { coldThrough }) };
+  const own = archive ? { archive, ...(coldThrough && { coldThrough }) } : ({ wasRestored: true } as const);
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);
   yield* leapBatches(next(), index, { lastIndex: id.index, holds: cluster.restored.holds === true });

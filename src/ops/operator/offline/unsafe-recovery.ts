@@ -382,7 +382,7 @@ async function appendOpening({ history, plan, file, target, own, hold, coldThrou
   };
   const configuration = {
     scribes: file.scribes,
-    ...(own && { archive: own }),
+    ...(own ? { archive: own } : ({ wasRestored: true } as const)),
     ...(coldThrough > 0 && { coldThrough }),
   };
   const known = Math.max(last.index, archive?.end.index ?? 0, ...plan.survivors.map(({ tail }) => tail.index));

@@ -96,7 +96,7 @@ test('restoring', async (context) => {
     const { state, snapshotIndex, root, cluster } = await stateOf(inner, other, { until: { index: e } });
     assert.deepEqual([state, snapshotIndex], ['acde!', 0]);
     const named = (await logIn(join(root, 'a'))).flatMap(({ configuration }) => configuration ?? []);
-    assert.deepEqual(named, [{ scribes: cluster.scribes }, { scribes: cluster.scribes }]);
+    assert.deepEqual(named, [{ scribes: cluster.scribes }, { scribes: cluster.scribes, wasRestored: true }]);
   });
 
   await context.test("can ask the state that it ends with, by the archive's own code", async () => {
