@@ -31,7 +31,6 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'node/worker/snapshots/snapshots.ts': ['unrepeatable-state', 'the leader takes the snapshot itself'],
   'node/worker/snapshots/state-recovery.ts': Array(3).fill('worker-not-ready'),
   'node/worker/snapshots/take-snapshot.ts': ['unrepeatable-state'],
-  'ops/archive/service/attempts.ts': ['failing-archive'],
   'ops/archive/service/claim.ts': ['other-history'],
   'ops/archive/service/prerequisites.ts': ['damaged-archive'],
   'ops/archive/service/uploader.ts': ['archive-gap', 'lost-history'],

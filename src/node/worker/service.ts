@@ -119,6 +119,8 @@ export interface WorkerContext {
   readonly client: LogService;
   /** Whether this worker believes that it leads. A deposed leader may for a moment, so let the state machine decide. */
   isLeader(): boolean;
+  /** The `incarnation` of the worker that this one believes to lead; null if it knows none. */
+  leaderIncarnation(): string | null;
   /** The timestamp that a new entry would get, in milliseconds since 1970. It never goes back. */
   loggedMillis(): number;
   /** How much memory the state needs; null until it is measured. */
@@ -224,6 +226,8 @@ export interface StoredHistory {
 /** A scribe as a place for packs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
 export interface PackHolder {
   readonly status: ScribeStatus;
+  /** The ids of the live packs by the catalog on its disk, which may lag. `release` deletes no others. */
+  readonly live: ReadonlySet<number>;
   /** Its copies by id: their bytes, and whether it knows of no damage and no gap in them. */
   readonly packs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;
   /** Resolves when it has this copy durably, in place of its own. */

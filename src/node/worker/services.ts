@@ -328,6 +328,7 @@ export class Services {
       machineOptions: 'options' in options.machine ? options.machine.options : undefined,
       client: options.service,
       isLeader: () => driver.core.role === 'leader',
+      leaderIncarnation: () => driver.clusterView.leader?.incarnation ?? null,
       loggedMillis: () => options.loggedClock.now(),
       memory: () => host.memory,
       configuration,

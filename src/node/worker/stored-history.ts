@@ -142,6 +142,7 @@ export class HistoryOnScribes implements StoredHistory {
       if (link === undefined || list === undefined || !isMember) return [];
       return {
         status,
+        live: new Set(list.catalog.live),
         packs: new Map(list.packs.map((pack) => [pack.id, pack])),
         store: async (id, bytes) =>
           void (await writeBlob([link], 1, { kind: 'pack', id, size: bytes.length }, encodePieces([bytes]))),

@@ -14,7 +14,13 @@ import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
 import { OTHER_HISTORY } from '../../../src/ops/archive/service/claim.ts';
-import { type ArchiveProgress, archiveStatus, LOST_HISTORY } from '../../../src/ops/archive/service/status.ts';
+import {
+  type ArchiveProgress,
+  archiveStatus,
+  FAILING_ARCHIVE,
+  LOST_HISTORY,
+  UNREACHABLE_ARCHIVE,
+} from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
 import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
@@ -183,8 +189,10 @@ const REPORTED = [
   ACCEPTED_DIFFERENCE,
   ENDING_HTTP_CERTIFICATE,
   FAILED_REQUEST,
+  FAILING_ARCHIVE,
   LOST_HISTORY,
   OTHER_HISTORY,
+  UNREACHABLE_ARCHIVE,
 ];
 const OF_SERVICES = [...REPORTED, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
 const ALL_FINDINGS = {
@@ -423,7 +431,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ],
   ['a service that fails', { w2: running({ findings: [FAILING] }) }, 'failed-service', 'worker w2', /mail/],
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
-  ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
   ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
   [
     'damage in the archive',
@@ -433,13 +440,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /2 damaged/,
   ],
   ['a lost pack', archiving({ scrub: { ...SCRUB, lostPacks: 1 } }), 'lost-pack', 'the cluster', /1 pack/],
-  [
-    'a closed store',
-    { w2: running(archiveStatus({ ...ARCHIVE, reachError: 'quoted' })) },
-    'unreachable-archive',
-    'worker w2',
-    /store/,
-  ],
   [
     'a missing key',
     { w2: running(archiveStatus({ ...ARCHIVE, key: 'missing' })) },
@@ -555,11 +555,10 @@ const timing = (change: object): Planted => ({ w1: running(timersStatus({ ...TIM
 
 /** For each field of a status that can hold a problem: a sound cluster in which only that field does. */
 const PROBLEMS = new Map([
-  ...each('ArchiveProgress', archiving, { gaps: [{ from: 1, to: 2 }], lagMillis: 60_000, lastError: 'x' }),
+  ...each('ArchiveProgress', archiving, { gaps: [{ from: 1, to: 2 }], lagMillis: 60_000 }),
   ...each('ArchiveStatus', (it) => ({ w2: running(archiveStatus({ ...ARCHIVE, ...it })) }), {
     isReadOnly: true,
     key: 'unused',
-    reachError: 'x',
     setting: null,
     wanted: { url: '/b' },
   }),
@@ -632,7 +631,9 @@ describe('the judge', () => {
   test('lets `check` keep sight of a trouble that gets worse, or comes and goes, and pass over a restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
       lastingOf(polls.map((planted) => judge(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
-    const failing = (lagMillis: number) => archiving({ lastError: 'gone', lagMillis });
+    const failing = (lagMillis: number) => ({
+      w1: { ...archiving({ lagMillis }).w1, troubles: [{ ...FAILING_ARCHIVE, what: 'archiving fails' }] },
+    });
     assert.deepEqual(lasting(failing(9000), failing(11_000)), ['failing-archive']);
     const [low, full] = [{ b: { freeBytes: 1 } }, { b: { noSpace: true, shortage: 'NO_SPACE' } }] as const;
     assert.deepEqual([lasting(low, full), lasting(low, full, full)], ['polls again', ['full-disk']]);

@@ -32,6 +32,7 @@ const FIGURES: Readonly<Record<string, string>> = {
 
 /** These only tell more of a problem, or tell it a few seconds earlier. The finding comes from another field, or from a trouble. */
 export const DETAILS: Readonly<Record<string, string>> = {
+  'ArchiveProgress.lastError': 'failing-archive',
   'ArchiveStatus.isReachable': 'unreachable-archive',
   'ArchiveStatus.refusal': 'other-archive',
   'ArchiveStatus.suspects': 'lost-pack',

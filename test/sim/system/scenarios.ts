@@ -15,7 +15,7 @@ import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
-import { mendedHistory, mendedPacks, tiering } from './scrub-scenarios.ts';
+import { foreignPacks, mendedHistory, mendedPacks, tiering, unmountedShare } from './scrub-scenarios.ts';
 import {
   begin,
   disturb,
@@ -508,6 +508,8 @@ export const SCENARIOS = {
   mendedHistory,
   mendedPacks,
   tiering,
+  unmountedShare,
+  foreignPacks,
   coldPacks,
   unsharedFolder,
   coldExport,

@@ -11,7 +11,7 @@ import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
 import { HARMS } from './edges/store.ts';
 import { LogWitness } from './log-witness.ts';
-import { PROGRESS, rotAt, type Scene, snapshot } from './stage.ts';
+import { exportSnapshot, PROGRESS, rotAt, type Scene, snapshot } from './stage.ts';
 import { Witness } from './witness.ts';
 import type { World } from './world.ts';
 
@@ -71,6 +71,10 @@ async function startWithPacks(world: World, minWorkers: number) {
     log,
     filesOn,
     held: () => cluster.scribes.map((scribe) => filesOn(scribe).length),
+    squeeze(...scribes: Scribe[]): void {
+      for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
+        disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
+    },
     async write(): Promise<void> {
       for (let index = 1; index <= RECORDS; index++) await log.append(recordOf(index));
       await world.sleep(3000);
@@ -88,12 +92,8 @@ async function startWithPacks(world: World, minWorkers: number) {
 /** Disks fill and empty. A scribe gives a pack up only if it may, must, and the store's copy is good just then. */
 export async function tiering(world: World): Promise<void> {
   const stage = await startWithPacks(world, 2);
-  const { cluster, random, archive, soon, told, held, keysIn, progress } = stage;
+  const { cluster, random, archive, soon, told, held, keysIn, progress, squeeze } = stage;
   const { bucket } = world;
-  const squeeze = (...scribes: Scribe[]): void => {
-    for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
-      disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
-  };
   const stays = async (counts: readonly number[], why: string): Promise<void> => {
     const hasChanged = await world.until(7000, () => `${held()}` !== `${counts}`);
     demand(!hasChanged, 'copy-given-up', () => `${why}, yet the scribes have ${held()} packs`);
@@ -154,6 +154,77 @@ export async function tiering(world: World): Promise<void> {
   demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
   bucket.objects.clear();
   await stage.read();
+}
+
+/** The share with the cold packs is not mounted for a while. The empty folder below it must get no only copy. */
+export async function unmountedShare(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 1);
+  const { cluster, soon, told, held, squeeze } = stage;
+  const { objects } = world.bucket;
+  await stage.write();
+  await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  await (await cluster.connect('admin')).changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
+  squeeze(...cluster.scribes.slice(1));
+  await soon('no-way-out', 'one scribe has packs', () => held().filter(Boolean).length === 1);
+  world.bucket.failing = 1;
+  demand(!(await succeeds(exportSnapshot(stage))), 'record-lost', () => 'packs that may lack their ends are exported');
+  world.bucket.failing = 0;
+  squeeze(...cluster.scribes);
+  await soon('no-way-out', 'all have given their packs up', () => Math.max(...held()) === 0);
+
+  const share = new Map(objects);
+  objects.clear();
+  stage.restartWorkers();
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
+  const scratch = (await new LogWitness(cluster).connect('other')).log('scratch');
+  for (const log of [stage.log, scratch]) {
+    for (let index = 1; index <= 8; index++) await log.append(recordOf(index));
+    await world.sleep(2000);
+  }
+  // While the archive lags, only a dead pack on a full disk makes a scribe heed a newer catalog.
+  await scratch.delete();
+  squeeze(...cluster.scribes);
+  const hasLeft = await world.until(10_000, () => Math.min(...held()) === 0);
+  demand(!hasLeft, 'copy-given-up', () => 'packs were left to the folder below the share');
+  await told('failing-archive');
+
+  // A leader that only reads depends on the store as much.
+  const { workerOptions } = cluster;
+  cluster.workerOptions = { ...workerOptions, archive: { readOnly: true } };
+  stage.restartWorkers();
+  await world.sleep(3000);
+  await told('lost-pack');
+  world.bucket.failing = 1;
+  await told('failing-archive');
+  world.bucket.failing = 0;
+
+  objects.clear();
+  for (const [key, bytes] of share) objects.set(key, bytes);
+  cluster.workerOptions = workerOptions;
+  stage.restartWorkers();
+  await soon('no-way-out', 'the packs have gone to the share', () => Math.max(...held()) === 0);
+}
+
+/** The packs of a copy of a cluster rot, and the original's archive has others under the same ids. They must not stand in. */
+export async function foreignPacks(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 1);
+  const { cluster, archive } = stage;
+  await stage.write();
+  await stage.soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  cluster.workerOptions = { ...cluster.workerOptions, archive: { readOnly: true } };
+  stage.restartWorkers();
+  for await (const { id } of archive.lister().packs()) {
+    const text = Buffer.from(await archive.getPack(id)).toString('latin1');
+    await archive.putPack(id, [Buffer.from(text.replaceAll('1;1;1;', '0;0;0;'), 'latin1')]);
+  }
+  for (const [, file] of cluster.scribes.flatMap(stage.filesOn)) rotAt(file, 100);
+  await stage.told('read-only-archive');
+  demand(
+    !(await succeeds(stage.log.read()[Symbol.asyncIterator]().next())),
+    'record-changed',
+    () => "another's records are read",
+  );
+  demand(!(await succeeds(exportSnapshot(stage))), 'record-changed', () => "another's records are exported");
 }
 
 /** Without tiering, the archive and the scribes mend each other's packs, and a full disk sends none away. */

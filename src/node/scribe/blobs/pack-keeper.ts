@@ -280,7 +280,7 @@ export class PackKeeper {
     for (const id of ids) {
       if (bytes <= 0 || !this.#mayEvict) return;
       // Only packs that this disk's own log and catalog know of go: whoever reads the disk can then tell what is absent, and why.
-      if (!this.isCold(id) || id > Math.min(this.#options.loggedColdThrough(), this.files.catalog.through)) continue;
+      if (!this.isCold(id) || id > this.#options.loggedColdThrough() || !this.files.catalog.live.includes(id)) continue;
       bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
       await this.files.remove(id);
       this.#isFull = false;

@@ -11,9 +11,10 @@ import type { ColdTier, Service, ServiceFactory, WorkerContext } from '../../../
 import type { Archive } from '../archive.ts';
 import { isFault } from '../reading.ts';
 import { isGone } from './attempts.ts';
+import { isClaimedBy } from './claim.ts';
 import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
 import { Reach } from './reach.ts';
-import { type ArchiveProgress, archiveMetrics, archiveStatus } from './status.ts';
+import { archiveMetrics, archiveStatus } from './status.ts';
 import { Upkeep } from './upkeep.ts';
 import { Uploader } from './uploader.ts';
 
@@ -37,7 +38,7 @@ class Archiver implements Service {
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
   #failedReads: readonly { readonly pack: number; readonly at: number }[] = [];
-  #bringingBack: AbortController | null = null;
+  #bringingBack: { readonly upkeep: Upkeep; readonly ending: AbortController } | null = null;
   #isNaming = false;
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
@@ -52,20 +53,23 @@ class Archiver implements Service {
     const { archive: setting } = this.#worker.configuration();
     const { wanted } = this.#own;
     if (setting === undefined && wanted === null) return undefined;
-    const progress = this.#progress;
-    return archiveStatus({
-      setting: setting ?? null,
-      wanted,
-      ...(this.#own.isReadOnly && { isReadOnly: true }),
-      key: setting === undefined ? 'none' : keyState(setting, this.#own),
-      ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-      ...(progress ? { progress } : { isReachable: this.#reach.isProven, reachError: this.#reach.error }),
-      suspects: this.#suspects,
-    });
+    const progress = this.#uploader?.progress;
+    return archiveStatus(
+      {
+        setting: setting ?? null,
+        wanted,
+        ...(this.#own.isReadOnly && { isReadOnly: true }),
+        key: setting === undefined ? 'none' : keyState(setting, this.#own),
+        ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
+        ...(progress ? { progress } : { isReachable: this.#reach.isProven }),
+        suspects: this.#suspects,
+      },
+      this.#bringingBack?.upkeep.figures,
+    );
   }
 
   metrics(): readonly ServiceMetric[] {
-    return archiveMetrics(this.#progress);
+    return archiveMetrics(this.#uploader?.progress);
   }
 
   changed(): void {
@@ -103,7 +107,13 @@ class Archiver implements Service {
       through: coldThrough,
       read: async (id, offset, length) => {
         try {
-          return await this.#open(setting).readPack(id, offset, length);
+          const archive = this.#open(setting);
+          const bytes = await archive.readPack(id, offset, length);
+          if (id <= coldThrough || (await isClaimedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
+          throw new ScriptoriumError(
+            'STORE_FAILED',
+            'the leader does not write there, so the pack may be of another history',
+          );
         } catch (error) {
           if (isFault(error)) this.#suspect(id);
           if (isGone(error)) return null;
@@ -128,20 +138,24 @@ class Archiver implements Service {
   #bringPacksBack(isWanted: boolean): void {
     const [worker, { archive: setting }] = [this.#worker, this.#worker.configuration()];
     if (!isWanted || setting === undefined || keyState(setting, this.#own) === 'missing') {
-      this.#bringingBack?.abort(new ScriptoriumError('CLOSED', 'this worker brings no more packs back'));
+      this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'this worker brings no more packs back'));
       this.#bringingBack = null;
     } else if (this.#bringingBack === null) {
-      this.#bringingBack = new AbortController();
-      const { signal } = this.#bringingBack;
-      const idle = { archivedIndex: () => 0, snapshotIndex: () => 0, suspects: () => [], mayEvict: async () => false };
-      new Upkeep({
+      const ending = new AbortController();
+      const { signal } = ending;
+      const upkeep = new Upkeep({
         worker,
         setting,
         signal,
         archive: this.#open(setting),
         scribes: worker.openHistory(signal),
-        ...idle,
+        archivedIndex: () => 0,
+        snapshotIndex: () => 0,
+        suspects: () => this.#suspects,
+        holdsClaim: async () => false,
+        mayEvict: async () => false,
       });
+      this.#bringingBack = { upkeep, ending };
     }
   }
 
@@ -152,11 +166,6 @@ class Archiver implements Service {
   #suspect(pack: number): void {
     const others = this.#failedReads.filter((one) => one.pack !== pack);
     this.#failedReads = [...others, { pack, at: systemClock.now() }].slice(-SUSPECTS.count);
-  }
-
-  get #progress(): ArchiveProgress | undefined {
-    const progress = this.#uploader?.progress;
-    return progress && { ...progress, lastError: progress.lastError ?? this.#reach.error };
   }
 
   /** Throws CHANGE_REFUSED if the log names another archive by now, whose objects say nothing about this one. */

@@ -1,8 +1,9 @@
-/** Retries: repeats what fails, and remembers why, for the status. */
+/** Retries: repeats what fails, and reports why. */
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
+import { shown, type Troubles } from '../../../base/troubles/troubles.ts';
+import { FAILING_ARCHIVE } from './status.ts';
 
 export type Job =
   | 'opening'
@@ -41,35 +42,37 @@ export function sleep(millis: number, signal: AbortSignal): Promise<void> {
   });
 }
 
+/** A store that is away fails many jobs at once, so they share one trouble, with the text `what`. */
 export class Attempts {
-  readonly #log: Logger;
+  readonly #troubles: Troubles;
+  readonly #what: string;
   readonly #errors = new Map<Job, string>();
 
-  constructor(log: Logger) {
-    this.#log = log;
+  constructor(troubles: Troubles, what: string) {
+    this.#troubles = troubles;
+    this.#what = what;
   }
 
-  /** What keeps failing; null if nothing does. */
-  get error(): string | null {
-    return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
+  get isFailing(): boolean {
+    return this.#errors.size > 0;
   }
 
   /** The jobs begin anew, and some may have nothing to do that would show them to succeed. */
   forget(): void {
     this.#errors.clear();
+    this.#report();
   }
 
   /** Notes how `work` ends, and ends like it. */
   async once<T>(job: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     try {
       const result = await work();
-      this.#errors.delete(job);
+      if (this.#errors.delete(job)) this.#report();
       return result;
     } catch (error) {
       signal.throwIfAborted();
-      const why = error instanceof Error ? error.message : String(error);
-      if (!this.#errors.has(job)) this.#log.warn({ job, why }, 'archiving has failed, and is tried again');
-      this.#errors.set(job, why);
+      this.#errors.set(job, shown(error));
+      this.#report();
       throw error;
     }
   }
@@ -89,5 +92,11 @@ export class Attempts {
       }
       await sleep(millis, signal);
     }
+  }
+
+  #report(): void {
+    const cause = Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
+    if (this.isFailing) this.#troubles.report(FAILING_ARCHIVE, this.#what, { key: this.#what, cause });
+    else this.#troubles.clear(FAILING_ARCHIVE, this.#what);
   }
 }

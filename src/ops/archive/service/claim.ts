@@ -119,12 +119,12 @@ export class Claim {
 
   async #ask(): Promise<boolean> {
     const { incarnation } = this.#worker;
-    const holder = await this.#holder();
+    const holder = await holderOf(this.#archive);
     await this.#archive.putClaim(incarnation);
     if (holder === '' && !this.#wasRefused) return true;
     await sleep(CLAIM_MILLIS.wait, this.#signal);
     await this.#scan();
-    return [incarnation, ''].includes(await this.#holder());
+    return [incarnation, ''].includes(await holderOf(this.#archive));
   }
 
   async #askAgain(): Promise<boolean> {
@@ -136,7 +136,7 @@ export class Claim {
   async #confirm(): Promise<void> {
     const { incarnation, logger } = this.#worker;
     const askedAt = systemClock.now();
-    const holder = await this.#holder();
+    const holder = await holderOf(this.#archive);
     if (holder !== incarnation || this.#foreign !== null) await this.#scan();
     if (holder !== incarnation && this.#isHeld) {
       await this.#archive.putClaim(incarnation);
@@ -147,16 +147,6 @@ export class Claim {
     }
     this.#trustedUntil = askedAt + CLAIM_MILLIS.trust;
     this.#troubles.clear(OTHER_HISTORY);
-  }
-
-  /** Empty if there is none. */
-  async #holder(): Promise<string> {
-    try {
-      return await this.#archive.getClaim();
-    } catch (error) {
-      if (!isUnreadable(error)) throw error;
-      return error.code === 'CORRUPT' ? 'unknown' : '';
-    }
   }
 
   async #scan(): Promise<void> {
@@ -221,6 +211,23 @@ export class Claim {
     this.#trustedUntil = Number.NEGATIVE_INFINITY;
     this.#troubles.report(OTHER_HISTORY, what);
     return new ScriptoriumError('WRONG_CLUSTER', `${what}; ${OTHER_HISTORY.remedy}`);
+  }
+}
+
+/**
+ * Whether the leader with this incarnation writes to the archive. If not, only the cold packs there are known to be its own: a copy
+ * of a cluster and its original give the same ids to different packs. Rejects with STORE_FAILED.
+ */
+export const isClaimedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
+  (await holderOf(archive)) === leader;
+
+/** Empty if there is none. */
+async function holderOf(archive: Archive): Promise<string> {
+  try {
+    return await archive.getClaim();
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+    return error.code === 'CORRUPT' ? 'unknown' : '';
   }
 }
 

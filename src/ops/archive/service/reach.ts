@@ -12,8 +12,8 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { WorkerContext } from '../../../node/worker/service.ts';
 import type { Archive } from '../archive.ts';
 import { markKey, packKey } from '../format/names.ts';
-import type { OwnArchive } from './open.ts';
-import { archiveFigures } from './status.ts';
+import { keyState, type OwnArchive } from './open.ts';
+import { archiveFigures, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
 const POLL_MILLIS = 2000;
 /** A worker that has just started, or has just led, needs a moment for its mark, and any request may fail once. */
@@ -26,7 +26,6 @@ export class Reach {
   readonly #own: OwnArchive;
   readonly #open: (setting: ArchiveSetting) => Archive;
   readonly #task: PeriodicTask;
-  #why: string | null = null;
   #polls = 0;
   #url: string | undefined;
   #doubtedSince = Infinity;
@@ -38,11 +37,6 @@ export class Reach {
     this.#task = periodicJob(worker.troubles, 'the reach of the archive cannot be checked', POLL_MILLIS, () =>
       this.#poll(),
     );
-  }
-
-  /** What has lasted: why this follower cannot use the archive, or whose marks this leader misses. */
-  get error(): string | null {
-    return this.#polls >= GRACE_POLLS ? this.#why : null;
   }
 
   /**
@@ -94,18 +88,26 @@ export class Reach {
 
   async #poll(): Promise<void> {
     const [{ archive: setting }, leads] = [this.#worker.configuration(), this.#worker.isLeader()];
-    if (setting === undefined) this.#why = null;
-    else if (leads) {
+    // A missing key has a finding of its own.
+    const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
+    let why: string | null = null;
+    if (mayOpen && leads) {
       // The others report themselves, and a store that fails here is the uploader's to report.
       const marking = (await this.#followers()).filter((one) => archiveFigures(one)?.isReachable);
-      this.#why = await this.#whyApart(setting, marking).catch(() => null);
-    } else
-      this.#why = await this.#tryStore(setting).then(
+      why = await this.#whyApart(setting, marking).catch(() => null);
+    } else if (mayOpen)
+      why = await this.#tryStore(setting).then(
         () => null,
         (error: Error) => error.message,
       );
-    this.isProven = setting !== undefined && !leads && !this.#own.isReadOnly && this.#why === null;
-    this.#polls = this.#why === null ? 0 : this.#polls + 1;
+    this.isProven = mayOpen && !leads && !this.#own.isReadOnly && why === null;
+    this.#polls = why === null ? 0 : this.#polls + 1;
+    const [{ troubles }, hasLasted] = [this.#worker, this.#polls >= GRACE_POLLS];
+    if (hasLasted && leads) troubles.report(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
+    else troubles.clear(FAILING_ARCHIVE);
+    if (hasLasted && !leads)
+      troubles.report(UNREACHABLE_ARCHIVE, 'it cannot use the store of the archive', { cause: why });
+    else troubles.clear(UNREACHABLE_ARCHIVE);
   }
 
   async #tryStore(setting: ArchiveSetting): Promise<void> {

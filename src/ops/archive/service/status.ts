@@ -57,15 +57,29 @@ export interface ArchiveStatus {
   readonly isReadOnly?: true;
   /** Only at the leader. */
   readonly progress?: ArchiveProgress;
-  /** Only at the other workers: whether the last try of the store has succeeded, and why several in a row have not. */
+  /** Only at the other workers: whether the last try of the store has succeeded. */
   readonly isReachable?: boolean;
-  readonly reachError?: string | null;
   /** The ids of packs that reads at this worker have lately found damaged or missing. The leader scrubs them first. */
   readonly suspects?: readonly number[];
 }
 
 export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
   figuresOf(status, 'archive');
+
+export const FAILING_ARCHIVE: TroubleKind = {
+  code: 'failing-archive',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
+  remedy: 'mend what the error names',
+};
+
+export const UNREACHABLE_ARCHIVE: TroubleKind = {
+  code: 'unreachable-archive',
+  severity: 'warning',
+  costs: 'it could not archive if it led, it cannot read cold records, and no more records leave the scribes',
+  remedy: 'give it the mount, or the endpoint and credentials, that the leader has',
+};
 
 export const LOST_HISTORY: TroubleKind = {
   code: 'lost-history',
@@ -78,9 +92,10 @@ export const LOST_HISTORY: TroubleKind = {
 
 const LATE_MILLIS = 10_000;
 
-export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
+/** `scrub`: what a leader has found that only reads the archive, and so has no progress. */
+export const archiveStatus = (archive: ArchiveStatus, scrub = archive.progress?.scrub): ServiceStatus => ({
   figures: archive,
-  findings: [...checkProgress(archive.progress), ...checkScrub(archive.progress?.scrub), ...checkSettings(archive)],
+  findings: [...checkProgress(archive.progress), ...checkScrub(scrub), ...checkSettings(archive)],
   lines: [describeArchive(archive)],
 });
 
@@ -98,15 +113,6 @@ function checkProgress({ lagMillis = 0, lastError, gaps }: Partial<ArchiveProgre
       detail,
       costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
       remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
-    },
-    {
-      code: 'failing-archive',
-      severity: 'warning',
-      scope: 'cluster',
-      what: detail === undefined ? null : 'archiving fails',
-      detail,
-      costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
-      remedy: 'mend what the error names',
     },
     {
       code: 'archive-gap',
@@ -164,14 +170,6 @@ const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
     what: archive.isReadOnly && archive.setting !== null ? 'it may not write to the archive' : null,
     costs: 'while it leads, nothing is archived, and the scribes keep more log',
     remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
-  },
-  {
-    code: 'unreachable-archive',
-    severity: 'warning',
-    what: archive.reachError && archive.key !== 'missing' ? 'it cannot use the store of the archive' : null,
-    detail: archive.reachError ?? undefined,
-    costs: 'it could not archive if it led, it cannot read cold records, and no more records leave the scribes',
-    remedy: 'give it the mount, or the endpoint and credentials, that the leader has',
   },
   {
     code: 'other-archive',

@@ -10,6 +10,7 @@ import { isStable } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { LivePacks, PackHolder, StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import type { Archive } from '../archive.ts';
 import { packKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
@@ -17,16 +18,25 @@ import type { Scrubber } from '../scrub/scrubber.ts';
 const STEP = { packs: 64, bytes: 256 * 1024 * 1024 };
 /** Each is in memory twice. */
 const PROOFS_AT_ONCE = 2;
+/** So many packs that have left the scribes are looked for, before a store counts as another. */
+const SAMPLED_PACKS = 16;
 
 export interface TieringParts {
   readonly worker: WorkerContext;
   readonly setting: ArchiveSetting;
+  readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
-  /** Whether the archive is this cluster's, and every worker can read it. It may reject with the reason why not. */
+  /** Another cluster's archive has other packs under the same ids, and its retention would delete what this one leaves there. */
+  holdsClaim(): Promise<boolean>;
+  /** Whether every worker can read the archive. It may reject with the reason why not. */
   mayEvict(): Promise<boolean>;
 }
+
+/** A scribe that has missed the end of a pack cannot tell, so a copy must also have the `bytes` that the state needs. */
+export const wholeCopies = (holders: readonly PackHolder[], id: number, bytes = 1): number =>
+  holders.map(({ packs }) => packs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes).length;
 
 /** One look at the scribes' packs, and what follows from it. */
 export class TieringRound {
@@ -66,7 +76,7 @@ export class TieringRound {
   }
 
   async #evict(crowded: readonly PackHolder[]): Promise<void> {
-    const { worker, scribes, mayEvict } = this.#parts;
+    const { worker, scribes, holdsClaim, mayEvict } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
     const end = Math.min(
@@ -75,7 +85,8 @@ export class TieringRound {
     );
     const wishes = new Map(crowded.map((holder) => [holder, this.#oldestOn(holder, end)]));
     const wished = new Set([...wishes.values()].flat());
-    if (wished.size === 0 || !(await mayEvict())) return;
+    if (wished.size === 0 || !(await holdsClaim()) || !(await mayEvict())) return;
+    await this.#checkSameStore();
     const last = Math.max(...wished);
     // The mark speaks for all packs below it, also for those that these scribes lack.
     const due = this.#live
@@ -92,12 +103,28 @@ export class TieringRound {
     await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
   }
 
-  #oldestOn({ packs, status }: PackHolder, end: number): readonly number[] {
+  /**
+   * The folder below a share that is not mounted, or a bucket at a wrong endpoint, passes every proof. What is left there is gone
+   * when that mistake is corrected.
+   */
+  async #checkSameStore(): Promise<void> {
+    const { archive, signal } = this.#parts;
+    const left = this.#live.filter((id) => id <= this.#coldThrough && this.#copiesOf(id) === 0);
+    if (left.length === 0) return;
+    for (let at = 0; at < left.length; at += Math.ceil(left.length / SAMPLED_PACKS))
+      if (await archive.has(packKey(left[at]!), signal)) return;
+    throw new ScriptoriumError(
+      'STORE_FAILED',
+      `no pack leaves the scribes: ${archive.url} lacks those that have left before; bring back the store that has them, or trim the logs whose reads fail`,
+    );
+  }
+
+  #oldestOn({ packs, live, status }: PackHolder, end: number): readonly number[] {
     const ids: number[] = [];
     let bytes = Math.min(status.packs.excessBytes ?? 0, STEP.bytes);
     for (const id of this.#live) {
       if (id >= end || bytes <= 0 || ids.length === STEP.packs) break;
-      if (!packs.has(id) || (id <= this.#coldThrough && this.#faultOf(id) !== undefined)) continue;
+      if (!packs.has(id) || !live.has(id) || (id <= this.#coldThrough && this.#faultOf(id) !== undefined)) continue;
       ids.push(id);
       bytes -= packs.get(id)!.size;
     }
@@ -168,8 +195,7 @@ export class TieringRound {
   }
 
   #copiesOf(id: number): number {
-    const copies = this.#holders.map(({ packs }) => packs.get(id));
-    return copies.filter((copy) => copy?.isWhole === true && copy.size >= this.#sizeOf(id)).length;
+    return wholeCopies(this.#holders, id, this.#sizeOf(id));
   }
 
   #sizeOf(id: number): number {

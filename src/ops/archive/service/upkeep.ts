@@ -7,13 +7,12 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import type { LivePacks } from '../../../node/worker/service.ts';
-import type { Archive } from '../archive.ts';
 import { packKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { AT_ONCE, type Effort, Scrubber } from '../scrub/scrubber.ts';
 import { Attempts, type Job, sleep } from './attempts.ts';
 import { archiveFigures, type ScrubFigures } from './status.ts';
-import { type TieringParts, TieringRound } from './tiering.ts';
+import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 
 const KIBIBYTE = 1024;
 /** For each of the passes. A request counts for at least `minBytes`, which bounds the number of requests too. */
@@ -28,7 +27,6 @@ const ORDER_MILLIS = 30_000;
 const MANY_PACKS = 16;
 
 export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
-  readonly archive: Archive;
   archivedIndex(): Index;
   snapshotIndex(): Index;
   /** The packs that this worker's readers have lately failed on. */
@@ -54,7 +52,7 @@ export class Upkeep {
   constructor(parts: UpkeepParts) {
     const { worker } = parts;
     this.#parts = parts;
-    this.#attempts = new Attempts(worker.logger);
+    this.#attempts = new Attempts(worker.troubles.until(parts.signal), 'the upkeep of the archive fails');
     this.#scrubber = new Scrubber({
       ...parts,
       livePacks: () => this.#archived,
@@ -81,10 +79,6 @@ export class Upkeep {
       () => (hasTiers() ? POLL_MILLIS.tiering : POLL_MILLIS.other),
       () => this.#movePacks(),
     );
-  }
-
-  get error(): string | null {
-    return this.#attempts.error;
   }
 
   get figures(): ScrubFigures {
@@ -159,7 +153,8 @@ export class Upkeep {
   }
 
   async #examineNew(id: number): Promise<void> {
-    if (this.#archived.has(id) && !this.#scrubber.faults.has(packKey(id))) await this.#scrubber.pack(id);
+    if (!this.#archived.has(id) || this.#scrubber.faults.has(packKey(id))) return;
+    if ((await this.#scrubber.pack(id)) === null) this.#calmSince = systemClock.now();
   }
 
   /** Looks at what readers have failed on, and tries known faults again: a scribe or an object may be back. */
@@ -178,7 +173,7 @@ export class Upkeep {
     const faults = [...scrubber.faults.values()];
     const live = faults.filter((fault) => scrubber.isLive(fault)).map(({ pack }) => pack!);
     const holders = live.length === 0 ? [] : await scribes.packHolders();
-    this.#lost = live.filter((id) => !holders.some(({ packs }) => packs.get(id)?.isWhole));
+    this.#lost = live.filter((id) => wholeCopies(holders, id, this.#archived.get(id)) === 0);
     // A new snapshot would need the same live packs and the same code.
     const helps =
       live.length === 0 &&
@@ -212,7 +207,7 @@ export class Upkeep {
     // A new leader's state may be older than the mark, and lack packs that are cold.
     const catalog = await this.#readCatalog(worker.tailIndex());
     if (catalog === null) return;
-    if (isCrowded) await this.#noteUploaded(catalog);
+    if (isCrowded && (await this.#parts.holdsClaim())) await this.#noteUploaded(catalog);
     const parts = { ...this.#parts, scrubber: this.#scrubber };
     const hasMoved = await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).run();
     this.#listAt = systemClock.now() + (hasMoved ? 0 : POLL_MILLIS.other);

@@ -20,7 +20,7 @@ import type { End } from './end.ts';
 import { findEnd, findGaps, type Gap } from './end.ts';
 import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
-import { type ArchiveProgress, LOST_HISTORY } from './status.ts';
+import { type ArchiveProgress, FAILING_ARCHIVE, LOST_HISTORY } from './status.ts';
 import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 import { Upkeep, type UpkeepParts } from './upkeep.ts';
 
@@ -85,7 +85,7 @@ export class Uploader {
     this.#worker = worker;
     this.#own = own;
     this.#scribes = worker.openHistory(this.#stopping.signal);
-    this.#attempts = new Attempts(worker.logger);
+    this.#attempts = new Attempts(worker.troubles.until(this.#stopping.signal), 'archiving fails');
     this.#oldestMillis = worker.loggedMillis();
     void this.#keepRunning();
   }
@@ -93,12 +93,13 @@ export class Uploader {
   get progress(): ArchiveProgress {
     const now = this.#worker.loggedMillis();
     const isLevel = this.#index !== null && this.#index >= this.#worker.commitIndex();
+    const errors = this.#worker.troubles.list(FAILING_ARCHIVE).map(({ detail }) => detail);
     return {
       index: this.#index,
       lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
       snapshotIndex: this.#upkeep?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
-      lastError: this.#attempts.error ?? this.#upkeep?.error ?? null,
+      lastError: errors.join('; ') || null,
       ...(this.#upkeep && { scrub: this.#upkeep.figures }),
     };
   }
@@ -112,7 +113,7 @@ export class Uploader {
   flush(millis: number): Promise<void> {
     const commit = this.#worker.commitIndex();
     return new Promise((resolve) => {
-      const cancel = systemClock.setTimer(this.#attempts.error === null ? millis : 0, resolve);
+      const cancel = systemClock.setTimer(this.#attempts.isFailing ? 0 : millis, resolve);
       this.#advanced = () => {
         if ((this.#index ?? 0) < commit && !this.#stopping.signal.aborted) return this.#tail.hurry();
         this.#advanced = () => {};
@@ -180,9 +181,12 @@ export class Uploader {
       signal: this.#stopping.signal,
       archivedIndex: () => this.#index ?? 0,
       snapshotIndex: () => this.#snapshotIndex,
-      suspects: this.#readers.suspects,
-      // In another cluster's archive, retention would delete what this one has left there.
-      mayEvict: () => claim.beforeWrite().then(this.#readers.mayEvict, () => false),
+      holdsClaim: () =>
+        claim.beforeWrite().then(
+          () => true,
+          () => false,
+        ),
+      ...this.#readers,
     });
     const end = await findEnd(archive, this.#index ?? (await this.#scribes.archivedIndex()), signal);
     await claim.take(end.id.index);

@@ -5,7 +5,7 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { membersOf } from '../../../core/quorum.ts';
-import type { ArchiveSetting } from '../../../core/types.ts';
+import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
 import type { FoundPack } from '../../../net/rpc/packs.ts';
@@ -16,8 +16,9 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, ArchivedSnapshot } from '../../archive/archive.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
 import { hasBundle } from '../../archive/reading.ts';
+import { isClaimedBy } from '../../archive/service/claim.ts';
 import { checkStoreUrl } from '../../archive/store/open.ts';
-import type { Contacts } from '../control/members.ts';
+import { type Contacts, findLeader } from '../control/members.ts';
 import { configurationOf, type NeededPacks, type PacksAt, takeSnapshot, withHeldPacks } from '../control/snapshots.ts';
 import { clustersAt, openOwnArchive } from './open.ts';
 import { lastListed } from './route.ts';
@@ -54,7 +55,7 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
       const { snapshot, packs } = await chooseSnapshot(contacts, scribes, packsAt);
       let [packBytes, done] = [0, 0];
       for (const [id, found] of packs) {
-        const parts = await readPack(id, found, archive, id <= (configuration.coldThrough ?? 0));
+        const parts = await readPack(id, found, archive, contacts, configuration);
         await target.putPack(id, parts);
         packBytes += sizeOf(parts);
         progress('writing the packs of named logs', ++done / packs.size);
@@ -111,12 +112,16 @@ async function chooseSnapshot(
   throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
 }
 
-/** Of a pack that scribes may have given up, only a part may be left on them. So the archive is asked for that one first. */
+/**
+ * Of a cold pack, the scribes that had all of it may have given it up, and one that has missed its end cannot tell. So the archive
+ * is asked for that one first, and the scribes stand in only if one of each quorum still has it.
+ */
 async function readPack(
   id: number,
   found: FoundPack | null,
   archive: Archive | undefined,
-  mayBeCold: boolean,
+  contacts: Contacts,
+  configuration: Configuration,
 ): Promise<readonly Uint8Array[]> {
   const fromScribes = async (): Promise<Uint8Array[]> => {
     if (found === null)
@@ -130,8 +135,17 @@ async function readPack(
   };
   if (archive === undefined) return await fromScribes();
   const fromArchive = async (): Promise<Uint8Array[]> => [await archive.getPack(id)];
-  const [first, second] = mayBeCold ? [fromArchive, fromScribes] : [fromScribes, fromArchive];
-  return await first().catch((error: unknown) => second().catch(() => Promise.reject(error)));
+  const { scribes, quorum } = storageOf(configuration);
+  const isCold = id <= (configuration.coldThrough ?? 0);
+  const mayStandIn = async (): Promise<boolean> =>
+    isCold
+      ? (found?.sources.length ?? 0) > scribes.length - quorum
+      : await isClaimedBy(archive, (await findLeader(contacts)).status.incarnation);
+  const [first, second] = isCold ? [fromArchive, fromScribes] : [fromScribes, fromArchive];
+  return await first().catch(async (error: unknown) => {
+    if (!(await mayStandIn().catch(() => false))) throw error;
+    return await second().catch(() => Promise.reject(error));
+  });
 }
 
 /** If the scribes have lost the bundle, the backup is still good for workers that are started with that code. */

@@ -7,6 +7,7 @@ import { storageOf } from '../../../net/rpc/objects.ts';
 import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { AT_ONCE, Scrubber } from '../../archive/scrub/scrubber.ts';
+import { isClaimedBy } from '../../archive/service/claim.ts';
 import { archiveFigures } from '../../archive/service/status.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
@@ -23,7 +24,7 @@ export async function mendArchive(
   const { configuration } = status;
   const index = archiveFigures(status)?.progress?.index ?? null;
   // A copy of the cluster must not put its objects into the original's archive.
-  if (index === null || (await archive.getClaim()) !== status.incarnation)
+  if (index === null || !(await isClaimedBy(archive, status.incarnation)))
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
       'nothing was mended, since the leader does not write to this archive; `status` says why',

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
+import { type KeeperOptions, PackKeeper } from '../../../src/node/scribe/blobs/pack-keeper.ts';
+
+test('a scribe evicts only packs that its catalog calls live, since an export would not miss the others', async () => {
+  const [ids, removed] = [[1, 2, 3, 4], [] as number[]];
+  const keeper = new PackKeeper({
+    files: {
+      ids,
+      packs: ids.map((id) => ({ id, size: 2 ** 20 })),
+      catalog: { index: 3, through: 3, live: [1, 3], open: [2] },
+      find: () => ({ blocks: 1 }),
+      retain() {},
+      remove: (id: number) => removed.push(id),
+    },
+    troubles: new Troubles(silentLogger),
+    coldThrough: () => 4,
+    loggedColdThrough: () => 4,
+    hasTiering: () => true,
+  } as unknown as KeeperOptions);
+  keeper.measured(0);
+  await keeper.evict(ids);
+  assert.deepEqual(removed, [1, 3]);
+});
