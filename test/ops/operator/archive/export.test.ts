@@ -76,9 +76,9 @@ test('an export', async (context) => {
 });
 
 test('a second restore of one backup begins above all that the first can have reached', () => {
-  assert.ok(indexLeap(0, 61_000) >= indexLeap(0, 1000) + 60 * 1_000_000);
+  assert.ok(indexLeap(1, 61_000) >= indexLeap(1, 1000) + 60 * 1_000_000);
 });
 
 test('a backup from a clock that stood at 1970 leaves indexes that can name a session', () => {
-  assert.ok(indexLeap(0, Date.now()) < 2 ** 47);
+  assert.ok(indexLeap(1, Date.now()) < 2 ** 47);
 });
