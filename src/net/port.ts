@@ -120,8 +120,7 @@ export async function openPort(options: PortOptions): Promise<Port> {
       else secure.accept(socket);
       return;
     }
-    const what = `all ${capacity} places of its port ${port} are taken`;
-    options.troubles?.report(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
+    reportFull(options, socket);
     if (options.full === undefined || secure !== null) socket.destroy();
     else options.full(socket);
   });
@@ -140,6 +139,11 @@ export async function openPort(options: PortOptions): Promise<Port> {
         server.close(() => resolve());
       }),
   };
+}
+
+function reportFull({ capacity, troubles }: PortOptions, { localPort }: Socket): void {
+  const what = `all ${capacity} places of its port ${localPort} are taken`;
+  troubles?.report(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
 }
 
 class SecurePort {
@@ -291,7 +295,10 @@ class SecurePort {
     }
     if (below !== undefined && name?.role === 'admin') this.#admins.add(below);
     if (below === undefined || this.hasPlaceFor(below)) connected(socket, name);
-    else socket.destroy();
+    else {
+      reportFull(this.#options, below);
+      socket.destroy();
+    }
   }
 
   #turnAway(socket: Duplex & Remote, error: ScriptoriumError): void {

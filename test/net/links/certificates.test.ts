@@ -357,11 +357,13 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
 
 test('N12: a port that is full of idle clients has a place for an admin', async (context) => {
   const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w' }), silentLogger);
+  const reported = new Set<string>();
   const port = await openPort({
     host: '127.0.0.1',
     port: 0,
     security: { credentials, insecure: false },
     capacity: 2,
+    troubles: { report: ({ code }) => void reported.add(code) },
     hasLoginTimeout: true,
     connected: (socket) => {
       port.admit(socket);
@@ -383,4 +385,5 @@ test('N12: a port that is full of idle clients has a place for an admin', async 
   }
   context.after(() => port.close().then(() => credentials.close()));
   assert.deepEqual(served, [true, true, false, true, false]);
+  assert.deepEqual([...reported], ['full-port']);
 });
