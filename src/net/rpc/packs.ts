@@ -251,10 +251,26 @@ export const listPacks = (holders: readonly BlobHolder[], enough: number): Promi
 export const newestCatalog = (lists: readonly Pick<PackList, 'catalog'>[]): PackCatalog =>
   lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
 
-/** The live packs of which no scribe that answers soon has a whole copy. */
-export const packsOnNoScribe = (access: Access, scribes: readonly string[]): Promise<readonly number[]> =>
+/** Waits for each until it answers or its link fails. */
+export const listPacksOfAll = async (holders: readonly BlobHolder[]): Promise<readonly PackList[]> =>
+  (await Promise.all(holders.map((holder) => listPacks([holder], 1)))).flatMap(({ answers }) => answers);
+
+/**
+ * The live packs of which no scribe that answers has a whole copy. Rejects with CHANGE_REFUSED if a `quorum` is silent, since
+ * those may be the only ones to know which packs are live.
+ */
+export const packsOnNoScribe = (
+  access: Access,
+  scribes: readonly string[],
+  quorum: number,
+): Promise<readonly number[]> =>
   withPeers(access, scribes, undefined, async (links) => {
-    const { answers } = await listPacks(links, links.length);
+    const answers = await listPacksOfAll(links);
+    if (links.length - answers.length >= quorum)
+      throw new ScriptoriumError(
+        'CHANGE_REFUSED',
+        'too few scribes tell which packs they have; bring them back, and ask again',
+      );
     const whole = answers.map((list) => ({ ...list, packs: list.packs.filter(({ isWhole }) => isWhole) }));
     return findPacks(whole, newestCatalog(answers)).lost;
   });

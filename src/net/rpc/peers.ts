@@ -432,7 +432,8 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
       if (awaited.size === 0) end();
       else if (answers.length >= enough || scribes.length - failed.length < enough) {
         cancelGrace ??= setStallAwareTimeout(systemClock, GRACE_MILLIS, missed);
-        if ([...awaited].every(({ address }) => stragglers.has(address)))
+        // Without enough answers, callers make do with what they get, so each one counts.
+        if (answers.length >= enough && [...awaited].every(({ address }) => stragglers.has(address)))
           cancelShortGrace ??= setStallAwareTimeout(systemClock, STRAGGLER.graceMillis, end);
       }
     };

@@ -40,8 +40,10 @@ export async function changeMembers(
   if (change.kind === 'archive' && driver.core.role === 'leader') {
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
+    const { quorum } = storageOf(current());
     // A release that was long on its way may have reached the scribes just before its packs ceased to be cold.
-    const absent = leaves() && current().archive?.tiering ? await packsOnNoScribe(access, members.voterAddresses) : [];
+    const absent =
+      leaves() && current().archive?.tiering ? await packsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }

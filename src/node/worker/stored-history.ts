@@ -7,7 +7,7 @@ import { type Batch, type Configuration, type EntryId, type Index, lastIndex } f
 import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { findPacks, keepBodies, listPacks, type PackList } from '../../net/rpc/packs.ts';
+import { findPacks, keepBodies, listPacks, listPacksOfAll, type PackList } from '../../net/rpc/packs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
@@ -130,11 +130,10 @@ export class HistoryOnScribes implements StoredHistory {
 
   async packHolders(): Promise<readonly PackHolder[]> {
     const configuration = this.#known.configuration();
-    const links = this.#at(this.#known.members.memberAddresses);
-    const [{ answers }, statuses] = await Promise.all([
-      listPacks(links, storageOf(configuration).quorum),
-      this.#peers.scribes(this.#known.members.memberAddresses),
-    ]);
+    const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
+    const links = this.#at(statuses.map(({ address }) => address));
+    // A quorum will not do: a scribe that is always the last would never be relieved of a pack.
+    const answers = await listPacksOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((one) => one.address === address);
       const list = answers.find(({ holder }) => holder === link);

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Peers, StatusWatch } from '../../../src/net/rpc/peers.ts';
+import { pause } from '../../../src/base/clock.ts';
+import { askQuorum, Peers, StatusWatch } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../src/net/status/status.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
@@ -103,4 +104,13 @@ test('one poll follows scribes that have left, through several changes of member
   });
   await watch.poll();
   assert.equal(watch.answers[0]?.address, 'scribe:3');
+});
+
+test('a straggler gets the usual time if the others have failed', async () => {
+  const scribes = ['one', 'two', 'slow'].map((address) => ({ address }));
+  await askQuorum(scribes, 2, async ({ address }) => address === 'slow' && new Promise(() => {}));
+  const { answers } = await askQuorum(scribes, 2, ({ address }) =>
+    address === 'slow' ? pause(100) : Promise.reject(new Error('down')),
+  );
+  assert.equal(answers.length, 1);
 });

@@ -20,12 +20,13 @@ import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { Quorums } from '../../../src/index.ts';
-import { awaitPassedOn, openPackStore } from '../../../src/net/rpc/packs.ts';
+import { awaitPassedOn, openPackStore, packsOnNoScribe } from '../../../src/net/rpc/packs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
+import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { exportSnapshot } from '../../../src/ops/operator/archive/export.ts';
 import { withArchive } from '../../../src/ops/operator/archive/open.ts';
 import { restoreFromArchive } from '../../../src/ops/operator/archive/restore.ts';
@@ -265,6 +266,29 @@ describe('packs on scribes', { concurrency: true }, () => {
     const member = { scribeId: 's2', storageUuid: fresh.status().storageUuid, address: fresh.address };
     await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's1', member }, { deadlineMillis: 60_000 });
     assert.equal(fresh.status().packs.held, 1);
+  });
+
+  test('the leader hears of the packs of a slow scribe, or it would never move them', async (context) => {
+    const { cluster, contacts, slowDown } = await startScribes(context);
+    await slowDown(1);
+    const members = { memberAddresses: contacts.scribes, voterAddresses: contacts.scribes };
+    const known = { access: contacts, members, configuration: () => cluster, lastBody: () => null };
+    const ending = new AbortController();
+    context.after(() => ending.abort());
+    const history = new HistoryOnScribes(known, ending.signal);
+    let inRow = 0; // on a busy machine, the others may be as slow once
+    await until('all holders, three times in a row', async () => {
+      inRow = (await history.packHolders()).length === 3 ? inRow + 1 : 0;
+      return inRow === 3 || undefined;
+    });
+  });
+
+  test('that no pack is absent is said only when a scribe of each quorum has answered', async (context) => {
+    const { contacts, nodes, slowDown } = await startScribes(context, 2);
+    await slowDown(1);
+    await nodes[0]!.stop();
+    assert.deepEqual(await packsOnNoScribe(contacts, contacts.scribes, 2), []);
+    await assert.rejects(packsOnNoScribe(contacts, contacts.scribes, 1), { code: 'CHANGE_REFUSED' });
   });
 
   test('a dead scribe is not removed while a pack is short on the others', async (context) => {
