@@ -213,8 +213,11 @@ export interface StoredHistory {
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
   packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
-  /** Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. */
-  packReader(): Promise<(id: number) => Promise<readonly Uint8Array[]>>;
+  /**
+   * Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. Of a dead or
+   * cold pack, only a short copy may be left. With `provesEnd`, it rejects unless a scribe of each quorum still has one.
+   */
+  packReader(): Promise<(id: number, provesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** The members that answer soon, with their packs. */
   packHolders(): Promise<readonly PackHolder[]>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */

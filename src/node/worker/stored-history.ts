@@ -116,13 +116,16 @@ export class HistoryOnScribes implements StoredHistory {
     return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
   }
 
-  async packReader(): Promise<(id: number) => Promise<readonly Uint8Array[]>> {
-    const { answers } = await this.#listPacks();
-    const sizes = new Map(findPacks(answers, NO_CATALOG).found.map(({ id, size }) => [id, size]));
+  async packReader(): ReturnType<StoredHistory['packReader']> {
+    const { answers, enough } = await this.#listPacks();
+    const found = new Map(findPacks(answers, NO_CATALOG).found.map((pack) => [pack.id, pack]));
     const absence = answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE';
-    return async (id) => {
-      const [size = 0, parts] = [sizes.get(id), [] as Uint8Array[]];
+    return async (id, provesEnd = false) => {
+      const { size = 0, sources = [] } = found.get(id) ?? {};
       if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has pack ${id}`);
+      if (provesEnd && sources.length < enough)
+        throw new ScriptoriumError(absence, `too few scribes still have pack ${id} to tell where it ends`);
+      const parts: Uint8Array[] = [];
       for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
       return parts;
     };

@@ -33,12 +33,11 @@ export class ArchiveRepair {
 
   /**
    * A scribe that has missed the end of a pack cannot tell, and the others may have deleted theirs. So a copy must have the `bytes`
-   * that the state needs, or else as many as the object that it replaces.
+   * that the state needs, if they are known.
    */
   async pack(id: number, bytes?: number): Promise<void> {
-    const parts = await (await this.#scribes.packReader())(id);
-    if (sizeOf(parts) < (bytes ?? (await this.#archive.packSize(id, this.#signal)) ?? 0))
-      throw gone(`all of pack ${id}`);
+    const parts = await (await this.#scribes.packReader())(id, bytes === undefined);
+    if (sizeOf(parts) < (bytes ?? 0)) throw gone(`all of pack ${id}`);
     await this.#archive.putPack(id, parts, this.#signal);
   }
 

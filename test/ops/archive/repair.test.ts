@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Peer } from '../../../src/net/rpc/peers.ts';
+import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
+import { Archive } from '../../../src/ops/archive/archive.ts';
+import { ArchiveRepair } from '../../../src/ops/archive/scrub/repair.ts';
+import { openStore } from '../../../src/ops/archive/store/open.ts';
+import { BLOB_BLOCK_BYTES, encodePieces } from '../../../src/wire/blob.ts';
+import { NO_CATALOG } from '../../../src/wire/pack.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+
+test('a lost pack is not written again from a copy that may be short', async (context) => {
+  const [clusterId, bytes, { signal }] = ['ab'.repeat(16), Buffer.alloc(BLOB_BLOCK_BYTES, 'pack'), context];
+  const [addresses, holders] = [['a:1', 'b:1', 'c:1'], ['c:1']];
+  context.mock.method(Peer.prototype, 'call', async function (this: Peer, { kind }: { kind: string }) {
+    if (kind !== 'listPacks') return { kind: 'blobPiece', piece: [...encodePieces([bytes])][0] };
+    const packs = holders.includes(this.address) ? [{ id: 7, size: bytes.length, lastIndex: 7, isWhole: true }] : [];
+    return { kind: 'packList', catalog: NO_CATALOG, packs };
+  });
+  const scribes = addresses.map((address) => ({ scribeId: address, storageUuid: address, address }));
+  const members = { memberAddresses: addresses, voterAddresses: addresses };
+  const known = { access: { clusterId }, members, configuration: () => ({ scribes }), lastBody: () => null };
+  const archive = new Archive(openStore(temporaryDirectory()), clusterId);
+  const repair = new ArchiveRepair(archive, new HistoryOnScribes(known, signal), () => [], signal);
+  await assert.rejects(repair.pack(7), { code: 'RANGE_GONE', message: /where it ends/ });
+  await assert.rejects(repair.pack(7, bytes.length + 1), { code: 'RANGE_GONE', message: /all of pack 7/ });
+  holders.push('b:1');
+  await repair.pack(7);
+  assert.ok(bytes.equals(await archive.getPack(7)));
+});
