@@ -85,8 +85,8 @@ test('follow waits for a log, and goes on after its leader was killed', async (c
   assert.deepEqual(record, { log: 'later', index: 1, text: 'one' });
   const { stdout } = await shell(`
     printf two | log append later
-    log read later --after ${logId}:1
-    log read later --after ${logId + 1}:1 2>&1 || true`);
+    log read later --after-record ${logId}:1
+    log read later --after-record ${logId + 1}:1 2>&1 || true`);
   assert.match(stdout, /^two\nscriptorium: LOG_DELETED/);
 });
 

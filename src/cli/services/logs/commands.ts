@@ -99,7 +99,7 @@ const index = (description: string) =>
 
 const log = logName({ description: 'Name of the log.' });
 const fromIndex = index('First record to print; without it the oldest.');
-const after = text({
+const afterRecord = text({
   placeholder: 'logId:index',
   rule: 'the logId and the index of a record, as --format json prints them',
   test: (value) => /^\d{1,16}:\d{1,16}$/.test(value),
@@ -110,10 +110,10 @@ const format = choice({
   choices: FORMATS,
 });
 
-function startOf(settings: Settings<{ fromIndex: typeof fromIndex; after: typeof after }>): FollowOptions {
-  const { fromIndex: from, after: record } = settings;
+function startOf(settings: Settings<{ fromIndex: typeof fromIndex; afterRecord: typeof afterRecord }>): FollowOptions {
+  const { fromIndex: from, afterRecord: record } = settings;
   if (record === undefined) return from === undefined ? {} : { from };
-  if (from !== undefined) throw badOption('--from-index and --after exclude each other');
+  if (from !== undefined) throw badOption('--from-index and --after-record exclude each other');
   const [logId, index] = record.split(':').map(Number) as [number, number];
   return { after: { logId, index } };
 }
@@ -169,7 +169,7 @@ const read = defineCommand({
   options: {
     log,
     fromIndex,
-    after,
+    afterRecord,
     limit: integer({
       description: 'Records to print at most.',
       minimum: 1,
@@ -197,14 +197,14 @@ const follow = defineCommand({
     log,
     asPrefix: toggle({ description: 'Follow all logs whose names begin with this one, also later ones.' }),
     fromIndex,
-    after,
+    afterRecord,
     format,
     ...clusterContacts,
   },
   async run(settings) {
     const { asPrefix } = settings;
-    if (asPrefix && (settings.fromIndex ?? settings.after) !== undefined)
-      throw badOption('--after or --from-index is for one log, so not for --as-prefix');
+    if (asPrefix && (settings.fromIndex ?? settings.afterRecord) !== undefined)
+      throw badOption('--after-record or --from-index is for one log, so not for --as-prefix');
     const [name, printer] = [settings.log!, printerOf(settings.format)];
     return await withLogs(settings, async (logs) => {
       if (asPrefix) {
