@@ -271,9 +271,22 @@ export const packsOnNoScribe = (
         'CHANGE_REFUSED',
         'too few scribes tell which packs they have; bring them back, and ask again',
       );
-    const whole = answers.map((list) => ({ ...list, packs: list.packs.filter(({ isWhole }) => isWhole) }));
-    return findPacks(whole, newestCatalog(answers)).lost;
+    return findPacks(wholeIn({ answers }), newestCatalog(answers)).lost;
   });
+
+/** The packs that are whole on one scribe, and on none of the others that answer soon. That one is waited for until its link fails. */
+export const packsOnlyOn = (access: Access, scribe: string, others: readonly string[]): Promise<readonly number[]> =>
+  withPeers(access, [scribe, ...others], undefined, async ([link, ...links]) => {
+    const own = wholeIn(await listPacks([link!], 1));
+    if (own.length === 0) return [];
+    const lists = links.length === 0 ? [] : wholeIn(await listPacks(links, 1));
+    const catalog = newestCatalog([...own, ...lists]);
+    const sizes = new Map(findPacks(lists, catalog).found.map(({ id, size }) => [id, size]));
+    return findPacks(own, catalog).found.flatMap(({ id, size }) => ((sizes.get(id) ?? 0) < size ? id : []));
+  });
+
+const wholeIn = ({ answers }: Pick<Gathered<PackList>, 'answers'>): readonly PackList[] =>
+  answers.map((list) => ({ ...list, packs: list.packs.filter(({ isWhole }) => isWhole) }));
 
 /** The packs on any of the lists that are not dead by `catalog`, by id; and the ids of the live ones that are on none. */
 export function findPacks(
@@ -311,10 +324,7 @@ export function awaitPassedOn(
   coldThrough = 0,
 ): Promise<void> {
   return withPeers(access, [leaving, ...staying.scribes], undefined, async ([leaver, ...others]) => {
-    const wholeOn = async (holders: readonly Peer[], enough: number): Promise<readonly PackList[]> => {
-      const { answers } = await listPacks(holders, enough);
-      return answers.map((list) => ({ ...list, packs: list.packs.filter(({ isWhole }) => isWhole) }));
-    };
+    const wholeOn = (holders: readonly Peer[], enough: number) => listPacks(holders, enough).then(wholeIn);
     const own = await wholeOn([leaver!], 1);
     let answers = await wholeOn(others, staying.quorum);
     // Nobody knows which packs lose a copy with a scribe that is silent, so all must have enough.

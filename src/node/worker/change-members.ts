@@ -4,34 +4,40 @@
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
-import { keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
+import { isAside, keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { awaitPassedOn, packsOnNoScribe } from '../../net/rpc/packs.ts';
+import { awaitPassedOn, packsOnlyOn, packsOnNoScribe } from '../../net/rpc/packs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { whoIsBehind } from '../../net/status/protocols.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
+import type { ColdTier } from './service.ts';
 
-/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another sees to the packs itself, before it votes. */
+/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another fetches the packs that are not cold, before it votes. */
 export async function changeMembers(
   driver: WorkerDriver,
   members: Members,
   access: Access,
   links: Pick<Links, 'status'>,
+  cold: ColdTier | null,
   change: MembershipChange,
 ): Promise<void> {
-  if (change.kind === 'remove' && driver.core.role === 'leader') {
+  if ('scribeId' in change && driver.core.role === 'leader') {
     const { configuration } = driver.core.configuration;
     const leaving = configuration.scribes.find(({ scribeId }) => scribeId === change.scribeId);
     const plan = planChange(configuration, change);
-    if (leaving !== undefined && plan.kind === 'append') {
+    if (leaving !== undefined && plan.kind === 'append' && !isAside(configuration, change)) {
       const { outgoing: _, ...goal } = plan.configuration;
-      await awaitPassedOn(access, leaving.address, storageOf(goal), configuration.coldThrough);
+      if (change.kind === 'remove')
+        await awaitPassedOn(access, leaving.address, storageOf(goal), configuration.coldThrough);
+      // While a change is under way, a removal only takes back the scribe that joins.
+      if (cold?.through && configuration.target === undefined)
+        await proveLastCopies(access, leaving, configuration.scribes, cold);
     }
   }
   if ('member' in change) await checkNewEnough(change.member, driver, access);
@@ -48,6 +54,25 @@ export async function changeMembers(
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
   await members.change(change);
+}
+
+/** A scribe that does not answer has no copy that could be kept, so it never holds up its own replacement. */
+async function proveLastCopies(
+  access: Access,
+  leaving: ScribeMember,
+  all: readonly ScribeMember[],
+  { url, through, prove }: ColdTier,
+): Promise<void> {
+  const others = all.filter((one) => one !== leaving).map(({ address }) => address);
+  const ids = (await packsOnlyOn(access, leaving.address, others)).filter((id) => id <= through);
+  if (ids.length === 0) return;
+  const refusal = (why: string): ScriptoriumError =>
+    new ScriptoriumError(
+      'CHANGE_REFUSED',
+      `no other scribe has ${ids.length} of the packs on ${leaving.scribeId}, and their copies in the archive ${url} are not proven (${why}); mend that, or give another scribe room for them, then ask again`,
+    );
+  if (prove === undefined) throw refusal('the leader does not write there');
+  await prove(ids).catch((error: Error) => Promise.reject(refusal(error.message)));
 }
 
 function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {

@@ -315,7 +315,14 @@ export class WorkerIncarnation {
       changeMembers: (change) =>
         this.#driver === null || this.#members === null
           ? Promise.reject(this.#notBegun())
-          : changeMembers(this.#driver, this.#members, this.#options.access, this.#links, change),
+          : changeMembers(
+              this.#driver,
+              this.#members,
+              this.#options.access,
+              this.#links,
+              this.#jobs?.services.coldTier() ?? null,
+              change,
+            ),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

@@ -247,6 +247,8 @@ export interface ColdTier {
   readonly through: number;
   /** Checked bytes. Null if the archive has no such pack. */
   read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
+  /** @internal Resolves when the archive's copies of these packs were read back and compared. Only a leader that writes there has it. */
+  readonly prove?: ((ids: readonly number[]) => Promise<void>) | undefined;
 }
 
 /** A service that comes with this package. It is loaded and run only while the state machine requires it, or `isWanted`. */

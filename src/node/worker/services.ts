@@ -225,7 +225,7 @@ export class Services {
   }
 
   /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
-  #coldTier(): ColdTier | null {
+  coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
     this.#running
       .findLast((service) => service.mayHave('coldTier'))
@@ -372,7 +372,7 @@ export class Services {
         ),
       openPacks: () => this.#openPacks(name),
       livePacks: (index, codeSince = index) => this.#livePacks(index, codeSince),
-      coldTier: () => this.#coldTier(),
+      coldTier: () => this.coldTier(),
     };
   }
 }

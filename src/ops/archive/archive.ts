@@ -38,6 +38,7 @@ import {
   type SnapshotName,
   segmentKey,
   snapshotKey,
+  startKey,
   uploadOf,
 } from './format/names.ts';
 import { Lister } from './lister.ts';
@@ -104,6 +105,7 @@ export class Archive {
   async putSegment(segment: Segment, signal?: AbortSignal): Promise<SegmentName> {
     const name = nameOfSegment(segment.batches);
     await this.#put('segment', segmentKey(name), encodeSegment(segment), signal);
+    if (name.firstIndex === 1) await this.#put('pointer', startKey(0), [], signal);
     return name;
   }
 
@@ -130,8 +132,8 @@ export class Archive {
       held = [];
     }
     if (held.length > 0) await putPart();
-    for (const key of pointerKeys(name)) await this.#put('pointer', key, [], signal);
     await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead(head), signal);
+    for (const key of pointerKeys(name)) await this.#put('pointer', key, [], signal);
     return name;
   }
 
@@ -143,6 +145,17 @@ export class Archive {
       return found;
     });
     return { ...head, blocks: () => this.#blocks(name, head.snapshot, signal) };
+  }
+
+  /** Rejects with RANGE_GONE if a pointer says that a restore can begin after this entry, and what it would begin with is gone. */
+  async checkStart(index: number, signal?: AbortSignal): Promise<void> {
+    // The pointer is asked for last, since retention may run meanwhile.
+    if ((await this.lister(signal).hasStart(index)) || !(await this.has(startKey(index), signal))) return;
+    const what = index === 0 ? 'the beginning of the log' : `the snapshot of entry ${index}`;
+    throw new ScriptoriumError(
+      'RANGE_GONE',
+      `${what} is missing from the archive (to do without it, delete ${this.#path(startKey(index))})`,
+    );
   }
 
   /** `hash` is that of the code: 32 hex digits. */

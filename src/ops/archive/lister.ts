@@ -31,6 +31,9 @@ const MAX_SEGMENTS = 10_000_000;
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
+/** Bounds the memory. It is a century of hourly snapshots. */
+const MAX_POINTERS = 1_000_000;
+
 /** What a bucket lists in one request. */
 const PAGE_NAMES = 1000;
 
@@ -96,6 +99,33 @@ export class Lister {
       yield* found.reverse();
       end = start;
     }
+  }
+
+  /** The indexes of the pointers that seem to lead nowhere; see `Archive.checkStart`. `paged` is awaited after each page of names. */
+  async strayPointers(paged?: () => Promise<void>): Promise<readonly number[]> {
+    const strays = new Set<number>();
+    let names = 0;
+    for await (const index of this.#parsed(FOLDERS.byIndex, undefined, parsePointerKey)) {
+      if (strays.add(index).size === MAX_POINTERS) break;
+      if (++names % PAGE_NAMES === 0) await paged?.();
+    }
+    for await (const { index } of this.snapshots()) {
+      strays.delete(index);
+      if (++names % PAGE_NAMES === 0) await paged?.();
+    }
+    if (strays.has(0) && (await this.hasStart(0))) strays.delete(0);
+    return [...strays];
+  }
+
+  /** Whether a snapshot of this entry is listed; for 0, a segment with the first entry. */
+  async hasStart(index: number): Promise<boolean> {
+    if (index > 0) return (await firstOf(this.snapshots(index)))?.index === index;
+    let names = 0;
+    for await (const { firstIndex } of this.segments()) {
+      if (firstIndex === 1) return true;
+      if (++names === PAGE_NAMES) break;
+    }
+    return false;
   }
 
   async hasAllParts(name: SnapshotName): Promise<boolean> {

@@ -19,6 +19,7 @@ import { DAY_MILLIS, replacedBy } from '../../../src/ops/archive/plan/retention.
 import { holesOf, type Restorable, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { prune } from '../../../src/ops/archive/prune.ts';
 import { historyFrom, historyOfOneCode } from '../../../src/ops/operator/archive/history.ts';
+import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
 import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { sourceOf } from '../operator/snapshot-sources.ts';
@@ -217,10 +218,28 @@ test('only what the newest snapshot before the time replaces is deleted', async 
   const { archive } = made;
   await fill(archive);
   assert.deepEqual(await prune(archive, { days: 31, nowMillis }), { deletedObjects: 0, damage: [] });
-  assert.deepEqual(await prune(archive, { days: 11, nowMillis }), { deletedObjects: 9, damage: [] });
+  assert.deepEqual(await prune(archive, { days: 11, nowMillis }), { deletedObjects: 10, damage: [] });
   assert.deepEqual(await summaryOf(archive), { spans: [[20, 40]], packs: [1, 3, 4], uploads: 2 });
   await prune(archive, { days: 1, nowMillis: nowMillis + 1000 * DAY_MILLIS });
   assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], packs: [1, 4], uploads: 1 });
+});
+
+test('the loss of the oldest objects is found, and retention looks like none wherever it is stopped', async () => {
+  const { archive, names } = temporaryArchive();
+  const [first, second] = await fill(archive);
+  const losses = async () =>
+    (await verifyArchive(archive)).faults.flatMap(
+      (it) => /^the (.*) is missing from the archive \(to do/.exec(it)?.[1] ?? [],
+    );
+  await archive.delete([names().find((key) => key.startsWith('log/'))!, snapshotKey(first)]);
+  assert.deepEqual(await losses(), ['snapshot of entry 10', 'beginning of the log']);
+  await fill(archive);
+  const base = { name: second, packs: (await archive.getSnapshot(second)).packs };
+  for await (const keys of replacedBy(archive.lister().objects, base, nowMillis))
+    for (const key of keys) {
+      await archive.delete([key]);
+      assert.deepEqual(await losses(), [], key);
+    }
 });
 
 test('readers go from stretch to stretch, as far as a hole', async () => {

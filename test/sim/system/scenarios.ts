@@ -15,7 +15,15 @@ import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
-import { foreignPacks, mendedHistory, mendedPacks, tiering, unmountedShare } from './scrub-scenarios.ts';
+import {
+  foreignPacks,
+  lastHolder,
+  mendedHistory,
+  mendedPacks,
+  partialRestore,
+  tiering,
+  unmountedShare,
+} from './scrub-scenarios.ts';
 import {
   begin,
   disturb,
@@ -507,6 +515,8 @@ export const SCENARIOS = {
   archivedPacks,
   mendedHistory,
   mendedPacks,
+  lastHolder,
+  partialRestore,
   tiering,
   unmountedShare,
   foreignPacks,

@@ -11,7 +11,7 @@ import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
 import { HARMS } from './edges/store.ts';
 import { LogWitness } from './log-witness.ts';
-import { exportSnapshot, PROGRESS, rotAt, type Scene, snapshot } from './stage.ts';
+import { exportSnapshot, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from './stage.ts';
 import { Witness } from './witness.ts';
 import type { World } from './world.ts';
 
@@ -266,6 +266,104 @@ export async function mendedPacks(world: World): Promise<void> {
   await soon('never-mended', 'the scribes are whole', () =>
     cluster.scribes.flatMap(stage.filesOn).every(([, file]) => !file.isCorrupt),
   );
+
+  // The newest pass gets 200 more packs to read. It may read two objects a second, and has saved up for 30 s at most.
+  const extra = Array.from({ length: 200 }, (_, at) => 1_000_000 + at);
+  for (const id of extra) await archive.putPack(id, [recordOf(id)]);
+  const { segments } = await archive.lister().stretchAt();
+  await archive.putSegment({ ...(await archive.getSegment(segments.at(-1)!)), packs: extra });
+  let reads = 0;
+  bucket.read = (key) => {
+    if (key.includes('/packs/') && extra.includes(Number(key.slice(-16)))) reads++;
+  };
+  await soon('never-mended', 'a pass has reached them', () => reads > 0);
+  await world.sleep(9000);
+  demand(reads >= 18 && reads <= 2 * (30 + 10) + 1, 'scrub-unbounded', () => `${reads} objects are read within 10 s`);
+}
+
+/** One scribe alone still has the cold packs. It may leave only when the store's copies are good. */
+export async function lastHolder(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 1);
+  const { cluster, random, soon, held, keysIn } = stage;
+  const { bucket } = world;
+  await stage.write();
+  const admin = await cluster.connect('admin');
+  await admin.changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
+  const [leaver, ...others] = cluster.scribes as [Scribe, ...Scribe[]];
+  stage.squeeze(...others);
+  await soon('no-way-out', 'one scribe has packs', () => held().filter(Boolean).length === 1);
+
+  bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
+  for (const key of keysIn('packs')) bucket.stored(key);
+  const remove = () => admin.changeMembers({ kind: 'remove', scribeId: leaver.name }, { deadlineMillis: 60_000 });
+  for (const leave of [remove, () => replaceScribe(stage, 0, () => world.sleep(1000))]) {
+    const answer = await leave().then(() => 'the last good copies have left', String);
+    demand(answer.includes('are not proven'), 'copy-given-up', () => answer);
+  }
+  bucket.stored = () => {};
+  await remove();
+  cluster.kill(leaver);
+  await stage.read();
+}
+
+/** A cluster is restored without a pack. It serves all else, tells of the loss, and is well once the log is trimmed past it. */
+export async function partialRestore(world: World): Promise<void> {
+  const stage = await startWithPacks(world, 1);
+  const { cluster, random, soon } = stage;
+  await stage.write();
+  // Without a snapshot, the new scribes would make the pack again from the log.
+  await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  await soon('archive-stalls', 'it is archived', () => stage.keysIn('snapshots').length > 0);
+  const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  world.bucket.harm(
+    stage.keysIn('packs').filter((key) => ids.includes(Number(key.slice(-16))))[1]!,
+    random.pick(HARMS),
+  );
+  const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
+  const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
+  cluster.file = cluster.newFile();
+  const homes = cluster.scribes.map((scribe) => ({ scribeId: scribe.name, directory: cluster.directoryOf(scribe) }));
+  const restored = await withArchive(ARCHIVE, (it) =>
+    restoreFromArchive(it, cluster.file, homes, { withoutLostPacks: true }),
+  );
+  cluster.file = restored.cluster;
+  cluster.startAll();
+
+  const { isWhole, level, told } = toolsOf(stage);
+  const log = (await new LogWitness(cluster).connect('heir')).log('orders');
+  await log.append(recordOf(RECORDS + 1), { at: RECORDS + 1 });
+  await told('missing-pack');
+  const unreadableFrom = async (first: number): Promise<number[]> => {
+    const indexes: number[] = [];
+    for (let from = first; from <= RECORDS + 1; from++) {
+      const found = await log
+        .read({ from, limit: 1 })
+        [Symbol.asyncIterator]()
+        .next()
+        .then(
+          ({ value }) => (recordOf(from).equals(value!.bytes) ? null : 'other bytes'),
+          ({ code, message }) => `${code}: ${message}`,
+        );
+      if (found === null) continue;
+      demand(/^CORRUPT.*pack/.test(found), 'record-changed', () => `record ${from}: ${found}`);
+      indexes.push(from);
+    }
+    return indexes;
+  };
+  const lost = await unreadableFrom(1);
+  const next = lost.at(-1)! + 1;
+  demand(lost[0]! > 1 && next - lost[0]! <= 16, 'record-lost', () => `one pack has cost the records ${lost}`);
+
+  await log.truncatePrefix(next - 1);
+  await level();
+  await soon('no-way-out', 'the new archive is whole', isWhole);
+  await soon('no-way-out', 'all is well', async () =>
+    (await cluster.findings()).every((code) => code === 'last-worker'),
+  );
+  await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  await exportSnapshot(stage);
+  demand((await unreadableFrom(next)).length === 0, 'record-lost', () => 'the trim has cost later records');
 }
 
 /** Log, snapshots and code are mended while the scribes have them. After that, the loss is told, and a snapshot covers it. */
@@ -297,6 +395,12 @@ export async function mendedHistory(world: World): Promise<void> {
     async () => (await isWhole()) && progress()?.scrub?.fault === null,
   );
 
+  // Without their pointers, these losses would look like retention.
+  await writeAround(() => snapshot(scene));
+  const oldest = [keysIn('log')[0]!, keysIn('snapshots')[0]!];
+  for (const key of oldest) world.bucket.harm(key, 'lose');
+  await soon('never-mended', 'the oldest objects are back', () => oldest.every((key) => world.bucket.objects.has(key)));
+
   // The scribes drop the log up to a snapshot, which lies in the middle of a segment.
   const leader = () => cluster.workers.find(({ node }) => node?.status().role === 'leader')!.node!;
   await writeAround(() => leader().takeSnapshot({ compact: true }));
@@ -310,4 +414,11 @@ export async function mendedHistory(world: World): Promise<void> {
     'the newest entry can be restored',
     async () => (await verifyArchive(archive)).spans.at(-1)?.last.index === leaderOf(cluster)?.commitIndex,
   );
+
+  world.bucket.stored = (key) => key.includes('/bundles/') && world.bucket.harm(key, random.pick(HARMS));
+  for (const key of keysIn('bundles')) world.bucket.stored(key);
+  await writeAround(() => snapshot(scene));
+  demand(progress()?.snapshotIndex === 0, 'not-archived', () => 'a snapshot counts as archived without its code');
+  world.bucket.stored = () => {};
+  await soon('never-mended', 'the snapshot counts again', () => progress()!.snapshotIndex > 0);
 }

@@ -116,6 +116,12 @@ export class PackKeeper {
     return this.#newest;
   }
 
+  /** The newest catalog that was heard, even if it waits for the archive. */
+  get heard(): PackCatalog {
+    const waiting = this.#waiting.newest;
+    return waiting !== null && waiting.index > this.#newest.index ? waiting : this.#newest;
+  }
+
   /** True if the last pack was refused for lack of space, and none was deleted since. */
   get isFull(): boolean {
     return this.#isFull;

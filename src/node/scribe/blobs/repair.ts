@@ -172,7 +172,7 @@ export class BlobRepair {
     const { files, packs, scanner, options } = this.#store;
     await scanner.scan();
     packs.hear(newestCatalog(lists));
-    const { found, lost } = findPacks(
+    const { found } = findPacks(
       // Of a cold pack, only a whole copy is worth fetching: the leader brings one from the archive.
       lists.map((list) => ({ ...list, packs: list.packs.filter(({ id, isWhole }) => isWhole || !packs.isCold(id)) })),
       packs.catalog,
@@ -182,10 +182,11 @@ export class BlobRepair {
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    const nowhere = [
-      ...lost.filter((id) => !packs.catalog.open.includes(id)).map((id) => ({ id, size: 0 })),
-      ...files.packs,
-    ].filter(({ id }) => !elsewhere.has(id) && !packs.isCold(id));
+    // A lost pack holds up the archive, so a catalog that names it may never take effect.
+    const { live, open } = packs.heard;
+    const nowhere = [...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })), ...files.packs].filter(
+      ({ id }) => !elsewhere.has(id) && !packs.isCold(id),
+    );
     const isWanted = (pack: Pick<FoundPack, 'id' | 'size'>): boolean =>
       !packs.isArriving(pack.id) &&
       (this.isShortOf(pack) || (packs.wants(pack.id) && files.find(pack.id)?.isDamaged === true));

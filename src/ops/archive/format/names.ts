@@ -54,9 +54,12 @@ export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in 
 
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
+/** Says that a restore can begin after this entry: with a snapshot, or for 0 with the first segment. It is put after that object, and deleted before it. */
+export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
+
 /** A store lists only forwards. Pointers sort newest first, so that one request finds the last snapshot before a moment. */
 export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'millis'>): string[] => [
-  FOLDERS.byIndex + digits(reversed(index)),
+  startKey(index),
   `${FOLDERS.byTime}${digits(reversed(millis))}-${digits(reversed(index))}`,
 ];
 

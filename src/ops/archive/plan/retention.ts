@@ -54,9 +54,10 @@ export async function* replacedBy(
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
 
-  yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
+  // A pointer that outlasted its object would tell of a loss.
   for (const until of [{ index }, { millis }])
     yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
+  yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
   let [beyond, keepsOpening] = [0, false];
   yield* steps(list(FOLDERS.segments), (key) => {
     const segment = parseSegmentKey(key);

@@ -8,6 +8,7 @@ import { MAX_LATER_PACKS } from '../../../wire/pack.ts';
 import type { Archive } from '../archive.ts';
 import { MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotPacks } from '../format/contents.ts';
 import { type SegmentName, type SnapshotName, snapshotKey } from '../format/names.ts';
+import { firstOf } from '../lister.ts';
 import type { Hole } from '../plan/spans.ts';
 import { isFault, orFault } from '../reading.ts';
 
@@ -53,6 +54,17 @@ export class ArchiveRepair {
     if (snapshot === undefined) throw gone('this snapshot any more');
     const packs = await this.#packsAt(name.index);
     await this.#archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, this.#signal), this.#signal);
+  }
+
+  /** The snapshot of this entry, of which not even the name is left; for 0, the log before the first segment, up to `end` at most. */
+  async start(index: Index, end: Index): Promise<void> {
+    if (index === 0) {
+      const next = await firstOf(this.#archive.lister(this.#signal).segments());
+      return await this.hole({ firstIndex: 1, lastIndex: Math.min(end, (next?.firstIndex ?? Infinity) - 1) });
+    }
+    const snapshot = (await this.#scribes.snapshots()).find(({ id }) => id.index === index);
+    if (snapshot === undefined) throw gone('this snapshot any more');
+    await this.snapshot(nameOfSnapshot(snapshot));
   }
 
   /** The same entries get the same name, so this replaces the object. */

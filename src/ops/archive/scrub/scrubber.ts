@@ -8,10 +8,11 @@ import type { Index, MachineCode } from '../../../core/types.ts';
 import type { StoredHistory } from '../../../node/worker/service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/pack.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotHead } from '../format/contents.ts';
 import { damaged } from '../format/envelope.ts';
-import { bundleKey, keyOf, packKey, type SegmentName, type SnapshotName } from '../format/names.ts';
+import { bundleKey, keyOf, packKey, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { coverAfter, type Hole, type Stretch } from '../plan/spans.ts';
@@ -43,6 +44,8 @@ interface Item<Content> {
   readonly neededAt: Index;
   /** Its id, if it is a pack. */
   readonly pack?: number;
+  /** Its pointer tells whether retention has deleted it. */
+  readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
   mend(): Promise<void>;
 }
@@ -74,6 +77,8 @@ export class Scrubber {
   passed = 0;
   readonly #parts: ScrubberParts;
   readonly #repair: ArchiveRepair;
+  /** The newest snapshot that was seen. */
+  #newest: Snapshot | null = null;
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
@@ -106,6 +111,7 @@ export class Scrubber {
       for (const name of [...stretch.snapshots, ...stretch.incompleteSnapshots]) {
         const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
         if (head === null) continue;
+        this.#note(head.snapshot);
         await needs(name.index, head.packs.live, [head.snapshot.code]);
         if (name === start) isDead = deadBy(head.packs);
       }
@@ -124,6 +130,31 @@ export class Scrubber {
       if (next === null) return;
       start = next;
     }
+  }
+
+  /** Looks for lost snapshots, and for a lost beginning of the log. A pass would take those for the work of retention. */
+  async starts(effort: Effort): Promise<void> {
+    const { archive, signal, archivedIndex } = this.#parts;
+    if (archivedIndex() === 0) return;
+    for (const index of await effort.retry(() => archive.lister(signal).strayPointers(() => effort.spend(0)))) {
+      if (index > archivedIndex()) continue;
+      const read = () => archive.checkStart(index, signal).then(() => null);
+      const mend = () => this.#repair.start(index, archivedIndex());
+      const kind = index === 0 ? 'log' : 'snapshot';
+      await this.examine({ kind, key: startKey(index), neededAt: index, hasPointer: true, read, mend }, effort);
+    }
+  }
+
+  /** Examines the code of a snapshot that is about to be archived. */
+  async codeOf(snapshot: Snapshot): Promise<void> {
+    if (hasBundle(snapshot.code)) await this.#bundle(snapshot.code.hash, AT_ONCE, snapshot.id.index);
+    this.#note(snapshot);
+  }
+
+  /** Whether the code of the newest snapshot is among the faults. */
+  get isNewestCodeFaulty(): boolean {
+    const code = this.#newest?.code;
+    return hasBundle(code) && this.faults.has(bundleKey(code.hash));
   }
 
   /** Resolves with the archive's copy, mended if need be; with null if it has no good one. */
@@ -173,6 +204,10 @@ export class Scrubber {
     return pack !== undefined && this.#parts.livePacks().has(pack);
   }
 
+  #note(snapshot: Snapshot): void {
+    if (snapshot.id.index >= (this.#newest?.id.index ?? 0)) this.#newest = snapshot;
+  }
+
   #settle<Content>({ key }: Item<unknown>, content: Content): Content {
     this.faults.delete(key);
     if (content !== null) this.passed++;
@@ -196,7 +231,7 @@ export class Scrubber {
 
   /** Retention may run meanwhile. It first deletes what a restore can begin with, so all before the oldest of those is its work. */
   async #isRetired(item: Item<unknown>): Promise<boolean> {
-    if (this.isLive(item)) return false;
+    if (this.isLive(item) || item.hasPointer) return false;
     const lister = this.#parts.archive.lister(this.#parts.signal);
     if ((await firstOf(lister.segments()))?.firstIndex === 1) return false;
     return item.neededAt < ((await firstOf(lister.snapshots()))?.index ?? 0);

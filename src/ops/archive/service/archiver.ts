@@ -102,9 +102,11 @@ class Archiver implements Service {
   coldTier(): ColdTier | null {
     const { archive: setting, coldThrough = 0 } = this.#worker.configuration();
     if (setting === undefined) return null;
+    const upkeep = this.#uploader?.upkeep;
     return {
       url: setting.url,
       through: coldThrough,
+      prove: upkeep ? (ids) => upkeep.prove(ids) : undefined,
       read: async (id, offset, length) => {
         try {
           const archive = this.#open(setting);

@@ -66,6 +66,20 @@ export class TieringRound {
     this.#live = catalog.live.toSorted((one, other) => one - other);
   }
 
+  /** The same proof as before an eviction. Each pack that passes is taken out of `ids`; it rejects at the first that does not. */
+  async proveAll(ids: Set<number>): Promise<void> {
+    if (!(await this.#isStoreFit()))
+      throw new ScriptoriumError(
+        'STORE_FAILED',
+        'the leader does not write there, or not every worker is known to read it',
+      );
+    const read = await this.#parts.scribes.packReader();
+    for (const id of this.#live.filter((one) => ids.has(one))) {
+      await this.#prove(id, read);
+      ids.delete(id);
+    }
+  }
+
   /** Resolves with whether packs have come back, so that more may. Rejects with the first error, after doing what it can. */
   async run(): Promise<boolean> {
     const crowded = this.#holders.filter(({ status }) => (status.packs.excessBytes ?? 0) > 0);
@@ -76,7 +90,7 @@ export class TieringRound {
   }
 
   async #evict(crowded: readonly PackHolder[]): Promise<void> {
-    const { worker, scribes, holdsClaim, mayEvict } = this.#parts;
+    const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
     const end = Math.min(
@@ -85,8 +99,7 @@ export class TieringRound {
     );
     const wishes = new Map(crowded.map((holder) => [holder, this.#oldestOn(holder, end)]));
     const wished = new Set([...wishes.values()].flat());
-    if (wished.size === 0 || !(await holdsClaim()) || !(await mayEvict())) return;
-    await this.#checkSameStore();
+    if (wished.size === 0 || !(await this.#isStoreFit())) return;
     const last = Math.max(...wished);
     // The mark speaks for all packs below it, also for those that these scribes lack.
     const due = this.#live
@@ -101,6 +114,14 @@ export class TieringRound {
     if (!(await this.#mark(through))) return;
     const mayGo = (id: number): boolean => id <= through && proven.has(id);
     await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
+  }
+
+  /** Whether the store may have only copies. It may reject with the reason why not. */
+  async #isStoreFit(): Promise<boolean> {
+    const { holdsClaim, mayEvict } = this.#parts;
+    if (!(await holdsClaim()) || !(await mayEvict())) return false;
+    await this.#checkSameStore();
+    return true;
   }
 
   /**

@@ -7,6 +7,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import type { LivePacks } from '../../../node/worker/service.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
 import { packKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { AT_ONCE, type Effort, Scrubber } from '../scrub/scrubber.ts';
@@ -25,6 +26,7 @@ const POLL_MILLIS = { tiering: 250, other: 5000 };
 const ORDER_MILLIS = 30_000;
 /** Fewer missing packs are read when they are back, before their fault ends. */
 const MANY_PACKS = 16;
+const PROOF = { tries: 8, pauseMillis: 1000 };
 
 export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
   archivedIndex(): Index;
@@ -90,8 +92,9 @@ export class Upkeep {
     return { passed, mended: this.#mended, damaged: all.length - missing, missing, lostPacks: lost.length, fault };
   }
 
-  /** Whether the newest snapshot is known to be of no use, for a fault of its own or of a pack. */
+  /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a pack or of its code. */
   get isSnapshotFaulty(): boolean {
+    if (this.#scrubber.isNewestCodeFaulty) return true;
     const index = this.#parts.snapshotIndex();
     return [...this.#scrubber.faults.values()].some(({ kind, pack = Infinity, neededAt }) =>
       kind === 'snapshot' ? neededAt === index : pack <= index && neededAt >= index,
@@ -108,6 +111,27 @@ export class Upkeep {
           'RANGE_GONE',
           `the snapshot needs pack ${id}: ${faults.get(packKey(id))?.message ?? 'it is lost'}`,
         );
+  }
+
+  /** A snapshot whose code is lost is still put, since a worker can bring the code. Until then it does not count as archived. */
+  examineCode(snapshot: Snapshot): Promise<void> {
+    return this.#scrubber.codeOf(snapshot);
+  }
+
+  /** See `ColdTier.prove`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */
+  async prove(ids: readonly number[]): Promise<void> {
+    const { worker, scribes, signal } = this.#parts;
+    const [parts, left] = [{ ...this.#parts, scrubber: this.#scrubber }, new Set(ids)];
+    for (let tries = 1; ; tries++) {
+      try {
+        const catalog = await this.#readCatalog(worker.tailIndex());
+        if (catalog === null) return;
+        return await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).proveAll(left);
+      } catch (error) {
+        if (tries === PROOF.tries) throw error;
+      }
+      await sleep(PROOF.pauseMillis, signal);
+    }
   }
 
   get #hasCold(): boolean {
@@ -140,6 +164,7 @@ export class Upkeep {
 
   /** Like the packs, it begins anywhere, and goes round. */
   async #scrubHistory(effort: Effort): Promise<void> {
+    await this.#scrubber.starts(effort);
     const lister = this.#parts.archive.lister(this.#parts.signal);
     const [oldest, newest] = await effort.retry(async () => [
       await firstOf(lister.snapshots()),

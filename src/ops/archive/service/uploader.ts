@@ -104,6 +104,11 @@ export class Uploader {
     };
   }
 
+  /** Null until the archive is open. */
+  get upkeep(): Upkeep | null {
+    return this.#upkeep;
+  }
+
   committed(batch: Batch): void {
     if (lastIndex(batch) > (this.#index ?? 0)) this.#oldestMillis ||= batch.timestampMillis;
     this.#tail.add(batch);
@@ -362,6 +367,7 @@ export class Uploader {
   async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
     const packs = await prerequisites.ofSnapshot(snapshot);
     await this.#upkeep?.demandPacks(packs.live, snapshot.id.index);
+    await this.#upkeep?.examineCode(snapshot);
     const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;

@@ -48,6 +48,7 @@ export async function mendArchive(
     mended: (message) => mended.push(message),
   });
   try {
+    await scrubber.starts(AT_ONCE);
     let start: number | undefined;
     for await (const millis of scrubber.pass(null, AT_ONCE)) {
       start ??= millis;

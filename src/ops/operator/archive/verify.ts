@@ -132,6 +132,10 @@ class Check {
     const end = Math.max(passed.segments.at(-1)?.lastIndex ?? 0, passed.snapshots.at(-1)?.index ?? 0);
     if (end < this.#lastListed) holes.push({ firstIndex: end + 1, lastIndex: this.#lastListed });
     const errors = await this.#errors();
+    for (const index of await this.#archive.lister().strayPointers()) {
+      const fault = await orFault(this.#archive.checkStart(index));
+      if (isScriptoriumError(fault)) errors.push(fault);
+    }
     const bundles = await Promise.all(this.#bundles.values());
     const faults = [...new Set([...errors, ...bundles.filter(isScriptoriumError)].map(({ message }) => message))];
     const checked = { ...this.#checked, bundles: this.#bundles.size };

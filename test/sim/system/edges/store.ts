@@ -15,6 +15,8 @@ export class Bucket {
   /** The share of requests that fail. */
   failing = 0;
   puts = 0;
+  /** Called for each request that reads an object. */
+  read: (key: string) => void = () => {};
   /** The name of a process whose requests are all refused. */
   forbidden: string | null = null;
   /** True if each process that opens the store finds a folder of its own there. */
@@ -65,10 +67,10 @@ export class Bucket {
         }, signal);
       },
       get: (key, { offset, length }, signal) =>
-        request(
-          () => (objects.has(key) ? Buffer.from(objects.get(key)!.subarray(offset, offset + length)) : null),
-          signal,
-        ),
+        request(() => {
+          this.read(key);
+          return objects.has(key) ? Buffer.from(objects.get(key)!.subarray(offset, offset + length)) : null;
+        }, signal),
       size: (key, signal) => request(() => objects.get(key)?.length ?? null, signal),
       async *list(folder, startAfter = '', signal) {
         const find = () => [...objects].filter(([key]) => key.startsWith(folder) && key > startAfter);
