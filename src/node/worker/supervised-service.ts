@@ -290,7 +290,7 @@ export class SupervisedService {
     } catch (error) {
       if (hooks !== this.hooks) return false;
       if (isOwnFault(error)) this.#noteFault('wake', error);
-      else if (this.#instance?.worker.isLeader() === true)
+      else if (this.#instance?.worker.isLeader() === true && (error as ScriptoriumError).code !== 'CLOSED')
         this.#reportTrouble(FAILING_JOB, 'cannot do what is due', error);
       return false;
     }

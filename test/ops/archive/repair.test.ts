@@ -4,6 +4,7 @@ import { Peer } from '../../../src/net/rpc/peers.ts';
 import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
 import { ArchiveRepair } from '../../../src/ops/archive/scrub/repair.ts';
+import { TieringRound } from '../../../src/ops/archive/service/tiering.ts';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
 import { BLOB_BLOCK_BYTES, encodePieces } from '../../../src/wire/blob.ts';
 import { NO_CATALOG } from '../../../src/wire/pack.ts';
@@ -27,4 +28,21 @@ test('a lost pack is not written again from a copy that may be short', async (co
   holders.push('b:1');
   await repair.pack(7);
   assert.ok(bytes.equals(await archive.getPack(7)));
+});
+
+test('a pack that the scribes do not deliver fails its proof, unless it has died meanwhile', async () => {
+  const before = { index: 9, through: 9, live: [7], open: [] };
+  const holder = { packs: new Map([[7, { size: 1, isWhole: true }]]) };
+  const proveWith = (live: readonly number[]): Promise<void> => {
+    const parts = {
+      worker: { configuration: () => ({}), commitIndex: () => 10, livePacks: async () => ({ ...before, live }) },
+      scribes: { packReader: async () => () => Promise.reject(new Error('no such pack')) },
+      scrubber: { pack: async () => Uint8Array.of(1) },
+      holdsClaim: async () => true,
+      mayEvict: async () => true,
+    };
+    return new TieringRound(parts as never, before, new Map(), [holder as never]).proveAll(new Set([7]));
+  };
+  await assert.rejects(proveWith([7]), /no such pack/);
+  await proveWith([]);
 });

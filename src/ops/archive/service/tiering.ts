@@ -10,6 +10,7 @@ import { isStable } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { LivePacks, PackHolder, StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../archive.ts';
 import { packKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
@@ -158,7 +159,7 @@ export class TieringRound {
     if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `pack ${id} is not archived`);
     if (this.#copiesOf(id) === 0) return;
     let rest = stored;
-    for (const part of await read(id)) {
+    for (const part of await read(id).catch((error: unknown) => this.#nothingIfDead(id, error))) {
       // A scribe fills its last block with zeros.
       if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
         throw new ScriptoriumError(
@@ -167,6 +168,14 @@ export class TieringRound {
         );
       rest = rest.subarray(part.length);
     }
+  }
+
+  /** A pack may be merged or trimmed during a round. That the scribes have deleted it then is no trouble. */
+  async #nothingIfDead(id: number, error: unknown): Promise<[]> {
+    const { livePacks, commitIndex } = this.#parts.worker;
+    const catalog = await livePacks(commitIndex());
+    if (catalog === null || !deadBy(catalog)(id)) throw error;
+    return [];
   }
 
   /** What one scribe has whole, the others fetch from it. The newest come first, since they are read most. */
