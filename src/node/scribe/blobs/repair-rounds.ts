@@ -27,6 +27,7 @@ export class RepairRounds {
   #pauseMillis = SOON_MILLIS;
   #retryAt = 0;
   #isRunning = false;
+  #hasFailed = false;
   #cancel = (): void => {};
 
   constructor(troubles: Troubles, round: Round) {
@@ -76,10 +77,12 @@ export class RepairRounds {
       if (error === undefined) this.#troubles.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-        // A first failure may be a race with a newer snapshot, which must not show for a whole pause.
-        if (this.#troubles.list(FAILING_REPAIR).length === 0) this.#pauseMillis = SOON_MILLIS;
-        this.#troubles.report(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
+        // A first failure may be a race with a newer snapshot or catalog, so the next round decides.
+        if (this.#hasFailed)
+          this.#troubles.report(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
+        else this.#pauseMillis = SOON_MILLIS;
       }
+      this.#hasFailed = error !== undefined;
       this.#later();
     });
   }
