@@ -439,6 +439,13 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'ops/archive/service/tiering.js', find: 'await this.#bringBack();', replace: '' }],
   },
   {
+    name: 'the loss of one new segment begins the archive anew',
+    scenario: 'lostSegments',
+    caughtBy: 'needless-gap',
+    seed: 1,
+    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'if (name === null)', replace: 'if (true)' }],
+  },
+  {
     name: 'the scrubber reads only what is listed',
     scenario: 'mendedHistory',
     caughtBy: 'never-mended',

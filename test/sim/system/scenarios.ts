@@ -18,6 +18,7 @@ import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
 import {
   foreignPacks,
   lastHolder,
+  lostSegments,
   mendedHistory,
   mendedPacks,
   partialRestore,
@@ -504,6 +505,7 @@ export const SCENARIOS = {
   bodies,
   keptSegments,
   scatteredBodies,
+  lostSegments,
   archive,
   archiveGaps,
   archiveLosses,

@@ -422,3 +422,21 @@ export async function mendedHistory(world: World): Promise<void> {
   world.bucket.stored = () => {};
   await soon('never-mended', 'the snapshot counts again', () => progress()!.snapshotIndex > 0);
 }
+
+/** The store loses every other new segment, while packs die as fast as they come. */
+export async function lostSegments(world: World): Promise<void> {
+  const { log, progress, soon, isWhole, keysIn, write } = await startWithPacks(world, 1);
+  await write();
+  const seen = new Set<string>();
+  world.bucket.stored = (key) => {
+    if (key.includes('/log/') && !seen.has(key) && seen.add(key).size % 2 === 0) world.bucket.objects.delete(key);
+  };
+  for (let round = 0; round < 16; round++) {
+    await log.truncatePrefix((await log.append(recordOf(round))) - 1);
+    await world.sleep(1000);
+  }
+  world.bucket.stored = () => {};
+  await soon('not-archived', 'the archive is whole', async () => progress()?.lagMillis === 0 && (await isWhole()));
+  await soon('not-archived', 'no gap is told', () => progress()?.gaps.length === 0);
+  demand(keysIn('snapshots').length === 0, 'needless-gap', () => 'the archive has begun anew at a snapshot');
+}

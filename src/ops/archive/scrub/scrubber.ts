@@ -122,7 +122,7 @@ export class Scrubber {
           await this.#hole(piece, effort);
           continue;
         }
-        const segment = await this.#segment(piece, effort);
+        const segment = await this.segment(piece, effort);
         const codes = segment?.batches.map(({ swap }) => swap?.to) ?? [];
         await needs(Math.max(from, piece.firstIndex - 1), segment?.packs.filter((id) => !isDead(id)) ?? [], codes);
         yield piece.lastMillis;
@@ -247,7 +247,8 @@ export class Scrubber {
     return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, mend }, effort);
   }
 
-  #segment(name: SegmentName, effort: Effort) {
+  /** Like `pack`. */
+  segment(name: SegmentName, effort: Effort) {
     const read = async ({ spend }: Effort) => {
       const segment = await orFault(this.#parts.archive.getSegment(name, this.#parts.signal));
       if (!isFault(segment)) await spend(sizeOf(segment.batches.map(({ bytes }) => bytes)));

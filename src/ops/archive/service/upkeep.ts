@@ -8,7 +8,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import type { LivePacks } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { packKey } from '../format/names.ts';
+import { packKey, parseSegmentKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { AT_ONCE, type Effort, Scrubber } from '../scrub/scrubber.ts';
 import { Attempts, type Job, sleep } from './attempts.ts';
@@ -116,6 +116,19 @@ export class Upkeep {
   /** A snapshot whose code is lost is still put, since a worker can bring the code. Until then it does not count as archived. */
   examineCode(snapshot: Snapshot): Promise<void> {
     return this.#scrubber.codeOf(snapshot);
+  }
+
+  /**
+   * Writes a lost segment again, if the one before it is there. Resolves with whether it is back. To go back and upload all since
+   * would leave a gap, once the scribes have deleted dead packs of that time.
+   */
+  async mendAlone(key: string): Promise<boolean> {
+    const [{ archive, signal }, name] = [this.#parts, parseSegmentKey(key)];
+    if (name === null) return false;
+    const before = await firstOf(archive.lister(signal).segments(name.firstIndex - 1));
+    if (before?.lastIndex !== name.firstIndex - 1) return false;
+    await this.#scrubber.segment(name, AT_ONCE);
+    return await archive.has(key, signal);
   }
 
   /** See `ColdTier.prove`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */

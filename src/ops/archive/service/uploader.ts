@@ -153,6 +153,7 @@ export class Uploader {
         this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
         this.#report(run).catch(() => {});
         this.#holdClaim(run).catch(() => {});
+        this.#watchGaps(run).catch(() => {});
         this.#untilLoss(run).then(
           () => {
             hasLost = true;
@@ -202,14 +203,7 @@ export class Uploader {
     this.#index = end.id.index;
     // Another leader may have come further since the loss was noticed.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
-    const run = this.#newRun(archive, end, 0, signal);
-    const sinceMillis = worker.loggedMillis() - DAY_MILLIS;
-    this.#attempts
-      .repeat('looking for gaps', signal, async () => {
-        this.#gaps = (await findGaps(archive, sinceMillis, signal)).slice(-MAX_GAPS);
-      })
-      .catch(() => {});
-    return [run, end.id];
+    return [this.#newRun(archive, end, 0, signal), end.id];
   }
 
   #newRun(archive: Archive, { packs, keys }: End, start: Index, signal: AbortSignal): Run {
@@ -324,11 +318,23 @@ export class Uploader {
     ]);
   }
 
+  /** Finds the gaps that earlier leaders have left, and again whenever the scrubber may have filled one. */
+  async #watchGaps({ archive, signal }: Run): Promise<never> {
+    for (;;) {
+      const mended = this.#upkeep?.figures.mended;
+      const find = () => findGaps(archive, this.#worker.loggedMillis() - DAY_MILLIS, signal);
+      this.#gaps = (await this.#attempts.repeat('looking for gaps', signal, find)).slice(-MAX_GAPS);
+      do await sleep(WATCH_MILLIS, signal);
+      while (this.#gaps.length === 0 || this.#upkeep?.figures.mended === mended);
+    }
+  }
+
   /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
   async #untilLoss({ archive, canaries, signal }: Run): Promise<void> {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
       const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
+      if (key !== null && (await this.#upkeep?.mendAlone(key).catch(() => false))) continue;
       this.#hasLostObjects ||= key !== null;
       if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
     }
