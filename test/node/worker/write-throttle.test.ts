@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { WriteThrottle } from '../../../src/node/worker/proposals/write-throttle.ts';
 import { SnapshotScheduler } from '../../../src/node/worker/snapshots/scheduler.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -50,7 +51,7 @@ describe('the scheduler of snapshots', () => {
     const [limit, order] = [context.mock.fn(), context.mock.fn(() => new Promise(() => {}))];
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
-    const around = { peers: { scribes: async () => [] }, members: {}, options: { log: silentLogger } };
+    const around = { peers: { scribes: async () => [] }, members: {}, troubles: new Troubles(silentLogger) };
     const snapshots = { status: { failures: 0, logBytes: BOUND }, order };
     const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
     context.after(() => scheduler.stop());
