@@ -10,8 +10,7 @@ import { type RunResult, runSeed } from './run.ts';
 // every step of a change, under partitions; in a fifth of them by quorums that are no majorities and change too. Covers
 // P21, P27–P29.
 
-/** Seed 99 is a known failure, and has a test of its own. Go back to 100 when it is mended. */
-const HISTORIES = budget(98, 300);
+const HISTORIES = budget(100, 300);
 
 describe('membership', () => {
   const results: RunResult[] = [];
@@ -32,10 +31,6 @@ describe('membership', () => {
       assert.ok(timesReached(results, branch) > HISTORIES / 10, `never reached: ${branch}`);
     }
     assert.ok(total(({ executed }) => executed) > 50 * HISTORIES, 'clients were served');
-  });
-
-  test('seed 99: a scribe that replaces the only other one catches up', { todo: 'it stays at entry 1' }, () => {
-    assert.equal(runSeed(99, realCores, 'members').violation, null);
   });
 
   test('a history run again is the same', () => {

@@ -121,7 +121,7 @@ export class Operator {
 
   /** None is used twice: a disk at another address than before is the same one, and another disk at a new address is not. */
   #address(scribeId: string): string {
-    return `${scribeId}:${++this.#made}`;
+    return `${scribeId}:${++this.#made + 1}`; // the first scribes have port 1
   }
 
   #format(scribeId: string, lostUuid: string | null = null): ScribeMember {
