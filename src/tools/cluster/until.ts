@@ -6,13 +6,17 @@ const FIRST_PAUSE_MILLIS = 10;
 const MAX_PAUSE_MILLIS = 100;
 const TIMEOUT_MILLIS = 60_000;
 
-/** Resolves to the first answer of `ask` that is not undefined; rejects naming `what` after a minute. */
-export async function until<T>(what: string, ask: () => Promise<T | undefined> | T | undefined): Promise<T> {
-  const deadline = performance.now() + TIMEOUT_MILLIS;
+/** Resolves to the first answer of `ask` that is not undefined; rejects naming `what` after a minute, unless told otherwise. */
+export async function until<T>(
+  what: string,
+  ask: () => Promise<T | undefined> | T | undefined,
+  timeoutMillis = TIMEOUT_MILLIS,
+): Promise<T> {
+  const deadline = performance.now() + timeoutMillis;
   for (let millis = FIRST_PAUSE_MILLIS; ; millis = Math.min(MAX_PAUSE_MILLIS, 1.25 * millis)) {
     const answer = await ask();
     if (answer !== undefined) return answer;
-    if (performance.now() > deadline) throw new Error(`waited ${TIMEOUT_MILLIS / 1000} s in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`waited ${timeoutMillis / 1000} s in vain for ${what}`);
     await pause(millis);
   }
 }

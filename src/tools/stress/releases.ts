@@ -7,6 +7,9 @@ import { until } from '../cluster/until.ts';
 /** Each snapshot begins with these bytes, by which a fault finds it on a disk. The code itself must not contain them. */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
+/** A trial yields the processor to the clients, so under their full load it takes minutes. */
+const TRIAL_MILLIS = 600_000;
+
 const moduleText = (version: number): string => `import createStore from './base.mjs';
 import { release } from './release.mjs';
 export const version = ${version};
@@ -65,10 +68,11 @@ export async function rollOut(cluster: Cluster, number: number, isLossy = false)
     await cluster.startWorker(id);
     await until(`${id} to serve`, async () => (await cluster.workerStatus(id))?.notReady === null || undefined);
   }
-  return await until(`release ${number} to run, or to be refused`, async () => {
+  const outcome = async (): Promise<string | null | undefined> => {
     const status = await cluster.workerStatus((await cluster.leader()).id);
     if (status?.code === status?.startedCode && status !== undefined) return null;
     // A trial that has failed only because the machine is busy is repeated.
     return isLossy ? (status?.deploy?.refusal ?? undefined) : undefined;
-  });
+  };
+  return await until(`release ${number} to run, or to be refused`, outcome, TRIAL_MILLIS);
 }

@@ -61,7 +61,7 @@ describe('the scheduler of snapshots', () => {
       context.mock.timers.tick(1000);
       await setImmediate();
     };
-    return { commit, limit: limit.mock, order: order.mock };
+    return { commit, limit: limit.mock, order: order.mock, troubles: around.troubles };
   }
 
   test('takes the first one early for commands, but not for bodies', async (context) => {
@@ -77,11 +77,12 @@ describe('the scheduler of snapshots', () => {
     ['bodies', 32],
   ] as const)
     test(`slows down ${kind} beyond ${freeBounds} times the bound of the log`, async (context) => {
-      const { commit, limit } = lead(context);
+      const { commit, limit, troubles } = lead(context);
       await commit('commands', BOUND / 4);
       await commit(kind, freeBounds * BOUND);
       assert.equal(limit.callCount(), 0);
       await commit(kind, BOUND);
       assert.notEqual(limit.callCount(), 0);
+      assert.equal(troubles.list()[0]?.code, 'slowed-writes');
     });
 });
