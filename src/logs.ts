@@ -4,6 +4,7 @@
  */
 
 export type { ConsumeOptions, ConsumerGroup, GroupOptions, ReceiveOptions } from './apps/logs/client/consumer-group.ts';
+export type { Decoder, RecordOf } from './apps/logs/client/decoder.ts';
 export type { Message, ReleaseOptions } from './apps/logs/client/message.ts';
 export type {
   AppendOptions,

@@ -3,6 +3,7 @@
  * @packageDocumentation
  */
 
+export type { AsJson, EventLog, EventLogs } from './apps/typed/client/event-logs.ts';
 export {
   type CallArguments,
   type CommandOptions,
@@ -15,6 +16,8 @@ export type {
   CheckedDefinition,
   CommandBuilder,
   CommandContext,
+  EventOf,
+  EventSchemas,
   Handler,
   Handlers,
   IdempotencyOptions,

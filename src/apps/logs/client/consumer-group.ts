@@ -30,6 +30,7 @@ import {
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
 import type { LogRecord } from '../format/queries.ts';
+import type { Decoder } from './decoder.ts';
 import { ACK_MILLIS, Message } from './message.ts';
 import { readPage } from './page-fetcher.ts';
 import { groupGone, type Sender } from './sender.ts';
@@ -109,16 +110,17 @@ const checkGroupOptions = optionsCheck<GroupOptions>({
 });
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */
-export class ConsumerGroup {
+export class ConsumerGroup<Value = Uint8Array> {
   readonly name: string;
   readonly #log: string;
   readonly #options: GroupOptions;
   readonly #access: GroupAccess;
+  readonly #decode: Decoder<Value>;
   /** Kept for good, so that a later group of the same name is never taken for this one. */
   #id: Promise<number> | null = null;
 
   /** @internal */
-  constructor(log: string, name: string, options: GroupOptions, access: GroupAccess) {
+  constructor(log: string, name: string, options: GroupOptions, access: GroupAccess, decode: Decoder<Value>) {
     checkArgument('name', name, A_NAME);
     checkGroupOptions(options);
     if ((options.maxDeliveries === undefined) !== (options.deadLetter === undefined))
@@ -128,6 +130,7 @@ export class ConsumerGroup {
     this.#log = log;
     this.#options = { ...options };
     this.#access = access;
+    this.#decode = decode;
   }
 
   /**
@@ -147,7 +150,7 @@ export class ConsumerGroup {
    * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION,
    * NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async receive(options: ReceiveOptions = {}): Promise<Message[]> {
+  async receive(options: ReceiveOptions = {}): Promise<Message<Value>[]> {
     checkReceiveOptions(options);
     const { max = 1, waitMillis = 0, signal } = options;
     const id = await this.#open();
@@ -167,9 +170,9 @@ export class ConsumerGroup {
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
-  async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message, void> {
+  async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
-    let taken: Message[] = [];
+    let taken: Message<Value>[] = [];
     try {
       while (options.signal?.aborted !== true) {
         const message = taken.shift();
@@ -253,7 +256,7 @@ export class ConsumerGroup {
     throw new ScriptoriumError('RANGE_GONE', `${what}; skipTrimmed() goes on without them`);
   }
 
-  async #take(id: number, logId: number, max: number): Promise<Message[]> {
+  async #take(id: number, logId: number, max: number): Promise<Message<Value>[]> {
     const { sender } = this.#access;
     const log = this.#log;
     const token = await sender.ask({ kind: GROUP_OPERATION.receive, log, id, max });
@@ -263,7 +266,13 @@ export class ConsumerGroup {
       const counts = new Map(delivered.map(({ index, deliveries }) => [index, deliveries]));
       return (await this.#records(logId, [...counts.keys()])).map(
         (record) =>
-          new Message(record, counts.get(record.index) as number, token, (what) => sender.ask({ log, id, ...what })),
+          new Message(
+            record,
+            counts.get(record.index) as number,
+            token,
+            (what) => sender.ask({ log, id, ...what }),
+            this.#decode,
+          ),
       );
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;
@@ -316,7 +325,7 @@ function runsOf(indexes: readonly number[]): { from: number; end: number }[] {
 }
 
 /** Records that a failed `receive` may have taken come back at their deadline, so it is safe to ask again. */
-async function noneIfPassing(error: unknown): Promise<Message[]> {
+async function noneIfPassing(error: unknown): Promise<never[]> {
   if (!isScriptoriumError(error) || ['CLOSED', 'FULL', 'BAD_FRAME', 'CORRUPT'].includes(error.code)) throw error;
   if (!(error.retriable || error.outcome !== 'not-executed' || error.code.startsWith('DEADLINE_'))) throw error;
   await pause(RETRY_MILLIS);

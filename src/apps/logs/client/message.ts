@@ -2,6 +2,7 @@
 import { checkArgument, optionsCheck, rules } from '../../../service.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
+import type { Decoder } from './decoder.ts';
 
 /** Options of `Message.release`. */
 export interface ReleaseOptions {
@@ -22,7 +23,7 @@ const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: rules.in
  * A record that a consumer has received. Its methods resolve with false, and change nothing, if this delivery is stale:
  * the record was acknowledged, given back, delivered again or moved to the dead-letter log.
  */
-export class Message implements LogRecord {
+export class Message<Value = Uint8Array> implements LogRecord {
   readonly logId: number;
   readonly index: number;
   readonly timestampMillis: number;
@@ -32,9 +33,11 @@ export class Message implements LogRecord {
   /** A fencing token for other systems: a later delivery of the record has a higher one. */
   readonly token: number;
   readonly #send: Send;
+  readonly #decode: Decoder<Value>;
+  #value: Value | undefined;
 
   /** @internal */
-  constructor(record: LogRecord, deliveries: number, token: number, send: Send) {
+  constructor(record: LogRecord, deliveries: number, token: number, send: Send, decode: Decoder<Value>) {
     this.logId = record.logId;
     this.index = record.index;
     this.timestampMillis = record.timestampMillis;
@@ -42,6 +45,13 @@ export class Message implements LogRecord {
     this.deliveries = deliveries;
     this.token = token;
     this.#send = send;
+    this.#decode = decode;
+  }
+
+  /** What the log's decoder makes of `bytes`; without one, the bytes. Throws what that throws, so one bad record fails alone. */
+  get value(): Value {
+    this.#value ??= this.#decode(this.bytes);
+    return this.#value;
   }
 
   /**

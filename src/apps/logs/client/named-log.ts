@@ -9,6 +9,7 @@ import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION } from '../f
 import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
+import { type Decoder, type RecordOf, withValue } from './decoder.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import type { FetchPage, PageFetcher } from './page-fetcher.ts';
@@ -116,15 +117,17 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
 });
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
-export class NamedLog {
+export class NamedLog<Value = Uint8Array> {
   readonly name: string;
   readonly #access: Access;
+  readonly #decode: Decoder<Value>;
 
   /** @internal */
-  constructor(name: string, access: Access) {
+  constructor(name: string, access: Access, decode: Decoder<Value>) {
     checkArgument('name', name, LOG_NAME);
     this.name = name;
     this.#access = access;
+    this.#decode = decode;
   }
 
   /**
@@ -223,8 +226,8 @@ export class NamedLog {
    * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
    * @throws BAD_OPTION.
    */
-  group(name: string, options: GroupOptions = {}): ConsumerGroup {
-    return new ConsumerGroup(this.name, name, options, this.#access);
+  group(name: string, options: GroupOptions = {}): ConsumerGroup<Value> {
+    return new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
   }
 
   /**
@@ -252,11 +255,11 @@ export class NamedLog {
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if
    * `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
+  async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkReadOptions(options);
     const fetchPage = this.#access.pages.forReader(this.#access.read);
     for await (const records of pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
-      for (const record of records) yield record;
+      for (const record of records) yield withValue(record, this.#decode);
   }
 
   /**
@@ -266,12 +269,13 @@ export class NamedLog {
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if `from`
    * is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
-  async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
+  async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkFollowOptions(options);
     const position = positionIn(this.name, options);
-    yield* recordsUntil(options.signal, (signal) =>
+    const records = recordsUntil(options.signal, (signal) =>
       pagesOfLog(this.#access.follows, this.#access.pages, position, signal),
     );
+    for await (const record of records) yield withValue(record, this.#decode);
   }
 }
 

@@ -28,8 +28,13 @@ import { Group, type Span } from './group.ts';
 /** What groups need of the table of logs. */
 interface Logs {
   readonly ledger: { readonly admitsCopies: boolean };
-  readonly streams: { isJson(id: number): boolean };
-  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Span };
+  readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
+  at(name: string): {
+    readonly id: number;
+    readonly isClosed: boolean;
+    readonly isOwned: boolean;
+    readonly records: Span;
+  };
   apply(operation: Operation, context: EntryContext): Answer;
 }
 
@@ -156,6 +161,7 @@ export class Groups {
       maxDeliveries: given.maxDeliveries || old.maxDeliveries,
       deadLetter: given.deadLetter || old.deadLetter,
     };
+    if (this.#logs.at(given.deadLetter).isOwned) return { status: STATUS.owned, value: 0 };
     const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
     if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
     if (found !== undefined) {
@@ -182,6 +188,7 @@ export class Groups {
     const isMoved = group.moveDeadLetter(index, context.timestampMillis, 'records' in operation, (deliveries) => {
       if ('records' in operation) return append(operation.records);
       const { record: bytes } = operation;
+      if (this.#logs.streams.isJson(this.#logs.at(log).id)) this.#logs.streams.declareJson(deadLetter);
       const asJson = this.#logs.streams.isJson(this.#logs.at(deadLetter).id);
       if (bytes === null) details = [deliveries, Number(asJson)];
       if (bytes === null || !this.#logs.ledger.admitsCopies) return false;

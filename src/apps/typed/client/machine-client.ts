@@ -9,11 +9,12 @@ import {
   type ProposeOptions,
   rules,
 } from '../../../service.ts';
-import { NamedLogs } from '../../logs/client/named-logs.ts';
+import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
-import type { Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
+import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
 import { CommandSender } from './command-sender.ts';
+import { type EventLogs, logsWithEvents } from './event-logs.ts';
 import { answerOf, ask, invalidInput } from './outcomes.ts';
 import { Watches } from './watches.ts';
 
@@ -42,7 +43,11 @@ export type CallArguments<Of extends Handler, Options> =
 
 /** What a client needs to know of a machine. Give `typeof machine`. */
 export interface MachineType {
-  readonly definition: { readonly commands: Handlers; readonly queries: Handlers };
+  readonly definition: {
+    readonly commands: Handlers;
+    readonly queries: Handlers;
+    readonly events: EventSchemas | null;
+  };
 }
 
 /** What `machineClient` returns. */
@@ -74,8 +79,11 @@ export interface MachineClient<Of extends MachineType> {
       ...call: CallArguments<Of['definition']['queries'][Name], WatchOptions>
     ) => AsyncGenerator<ResultOf<Of['definition']['queries'][Name]>, void>;
   };
-  /** The named logs of the cluster, with the events that commands have emitted. */
-  readonly logs: NamedLogs;
+  /**
+   * The named logs of the cluster. Each that `events` declares with a schema is also a property, and gives typed values.
+   * @example for await (const { value } of seats.logs.holds.follow()) console.log(value.seat);
+   */
+  readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
 }
 
 const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
@@ -130,7 +138,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   }
 
   const client = { commands: byName(command), queries: byName(query), watch: byName(watch) };
-  return { ...client, logs: new NamedLogs(service) } as MachineClient<Of>;
+  return { ...client, logs: logsWithEvents(service) } as MachineClient<Of>;
 }
 
 function callOf(name: string, input: unknown, key = ''): Call {

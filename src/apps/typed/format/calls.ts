@@ -135,3 +135,7 @@ function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () =>
     return new Uint8Array(buffer, byteOffset + reader.skip(length), length);
   };
 }
+
+/** Whether `client.logs[name]` means something else than a log: a method, or what `await` and `JSON.stringify` look for. */
+export const isTakenLogName = (name: string): boolean =>
+  name in Object.prototype || ['log', 'list', 'follow', 'releaseHold', 'then', 'toJSON'].includes(name);

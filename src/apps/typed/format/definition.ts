@@ -13,8 +13,14 @@ export interface TimerOptions {
   readonly id?: string;
 }
 
+/** The logs that a machine emits to, by their names: the schema of a log's events, which are stored as JSON, or `'bytes'`. */
+export type EventSchemas = Readonly<Record<string, StandardSchemaV1 | 'bytes'>>;
+
+/** What `emit` takes for a log that is declared so. */
+export type EventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : Uint8Array;
+
 /** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
-export interface CommandContext<Timers extends Handlers = Handlers> {
+export interface CommandContext<Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
   /** The log's time at this entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
   readonly now: number;
   /** The index of this log entry. Calls that have travelled together share it. */
@@ -34,8 +40,11 @@ export interface CommandContext<Timers extends Handlers = Handlers> {
   ): void;
   /** Removes the pending timer with this id. Returns whether there was one. */
   cancel(id: string): boolean;
-  /** Appends a record to a named log, in this log entry: bytes as they are, anything else as JSON. At most 1 MiB. */
-  emit(log: string, event: unknown): void;
+  /**
+   * Appends an event of at most 1 MiB to one of the logs in `events`, in this log entry. What its schema makes of it is stored
+   * as JSON. Throws if the schema refuses it, or if JSON would lose a part of it.
+   */
+  emit<Log extends keyof Events & string>(log: Log, event: EventOf<Events[Log]>): void;
 }
 
 /** A command or query. `Input` is what a caller passes, and `Result` what it gets. */
@@ -60,17 +69,17 @@ export type Synchronous<Result> = Result &
   (Result extends PromiseLike<unknown> ? 'a handler cannot be async' : unknown);
 
 /** Makes a command, with or without an input. Its handler changes `state` in place. */
-export interface CommandBuilder<State, Timers extends Handlers = Handlers> {
+export interface CommandBuilder<State, Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
   <Schema extends StandardSchemaV1, Result>(
     schema: Schema,
     run: (
       state: State,
       input: StandardSchemaV1.InferOutput<Schema>,
-      context: CommandContext<Timers>,
+      context: CommandContext<Timers, Events>,
     ) => Synchronous<Result>,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
-    run: (state: State, input: undefined, context: CommandContext<Timers>) => Synchronous<Result>,
+    run: (state: State, input: undefined, context: CommandContext<Timers, Events>) => Synchronous<Result>,
   ): Handler<undefined, Result>;
 }
 
@@ -103,6 +112,7 @@ export interface MachineDefinition<
   Commands extends Handlers,
   Queries extends Handlers,
   Timers extends Handlers,
+  Events extends EventSchemas = EventSchemas,
 > {
   /** Code with another name never takes over the state. */
   readonly name: string;
@@ -113,9 +123,14 @@ export interface MachineDefinition<
   /** By the version that they lead to. Each takes the state of the version before, and returns the new one. */
   readonly migrations?: Readonly<Record<number, (old: never) => object>>;
   readonly idempotency?: IdempotencyOptions;
+  /**
+   * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.
+   * @defaultValue none: any event may go to any log unchecked, and a log is the machine's from its first record on
+   */
+  readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
-  readonly timers?: (command: CommandBuilder<State>) => Timers;
-  readonly commands: (command: CommandBuilder<State, Timers>) => Commands;
+  readonly timers?: (command: CommandBuilder<State, Handlers, Events>) => Timers;
+  readonly commands: (command: CommandBuilder<State, Timers, Events>) => Commands;
   readonly queries?: (query: QueryBuilder<State>) => Queries;
 }
 
@@ -124,12 +139,15 @@ export interface CheckedDefinition<
   State = unknown,
   Commands extends Handlers = Handlers,
   Queries extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
 > {
   readonly name: string;
   readonly version: number;
   readonly state: () => State;
   readonly migrations: Readonly<Record<number, (old: never) => object>>;
   readonly idempotency: Required<IdempotencyOptions>;
+  /** Null if the machine declares none. It has no prototype. */
+  readonly events: Events | null;
   /** These three have no prototype, so any name can be looked up. */
   readonly timers: Handlers;
   readonly commands: Commands;
@@ -137,7 +155,11 @@ export interface CheckedDefinition<
 }
 
 /** What `defineMachine` returns: the default export of a state machine's module. */
-export interface Machine<State = unknown, Commands extends Handlers = Handlers, Queries extends Handlers = Handlers>
-  extends StateMachineFactory {
-  readonly definition: CheckedDefinition<State, Commands, Queries>;
+export interface Machine<
+  State = unknown,
+  Commands extends Handlers = Handlers,
+  Queries extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
+> extends StateMachineFactory {
+  readonly definition: CheckedDefinition<State, Commands, Queries, Events>;
 }

@@ -13,7 +13,7 @@ import { whileLoading } from './ambient.ts';
  * Stands for all that src/apps/typed and the named logs within it do with a log entry. It changes whenever the same entries could
  * give other results, another digest or another snapshot. test/golden/machines has a history for it.
  */
-export const RUNTIME_VERSION = 3;
+export const RUNTIME_VERSION = 4;
 
 const MARK = /^\/\/ typed runtime (\d+), lines \w+\n$/;
 

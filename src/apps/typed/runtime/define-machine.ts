@@ -1,12 +1,19 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../service.ts';
-import { CALL_NAME } from '../format/calls.ts';
-import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
+import { CALL_NAME, isTakenLogName } from '../format/calls.ts';
+import type {
+  CheckedDefinition,
+  EventSchemas,
+  Handler,
+  Handlers,
+  Machine,
+  MachineDefinition,
+} from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
 import { noteOrigin } from './origin.ts';
 
-const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'timers', 'commands', 'queries'];
+const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'events', 'timers', 'commands', 'queries'];
 const DEFAULT_IDEMPOTENCY = { keepMillis: 24 * 60 * 60 * 1000, maxKeys: 1_000_000 };
 const MAX_IDEMPOTENCY = { keepMillis: 2 ** 45, maxKeys: 8_000_000 };
 const MAX_VERSION = 2 ** 31;
@@ -27,8 +34,9 @@ export function defineMachine<
   Commands extends Handlers,
   Queries extends Handlers = Record<never, never>,
   Timers extends Handlers = Handlers,
->(definition: MachineDefinition<State, Commands, Queries, Timers>): Machine<State, Commands, Queries> {
-  const checked = check(definition) as CheckedDefinition<State, Commands, Queries>;
+  Events extends EventSchemas = EventSchemas,
+>(definition: MachineDefinition<State, Commands, Queries, Timers, Events>): Machine<State, Commands, Queries, Events> {
+  const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events>;
   const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
   noteOrigin(machine);
   return machine;
@@ -61,7 +69,30 @@ function check(given: unknown): CheckedDefinition {
   const twice = Object.keys(timers).find((one) => one in commands);
   if (twice !== undefined)
     refuse(`${twice} is in both \`timers\` and \`commands\`; a timer can run either, so keep one`);
-  return { name, version, state, migrations, idempotency: bounds, timers, commands, queries } as CheckedDefinition;
+  const events = fields.events === undefined ? null : eventsOf(fields.events);
+  return {
+    name,
+    version,
+    state,
+    migrations,
+    idempotency: bounds,
+    events,
+    timers,
+    commands,
+    queries,
+  } as CheckedDefinition;
+}
+
+function eventsOf(given: unknown): EventSchemas {
+  const events = fieldsOf(given, '`events`');
+  for (const [name, schema] of Object.entries(events)) {
+    if (!CALL_NAME.test(name)) refuse(`events.${name}: a name must be 1 to 200 ASCII characters without spaces`);
+    if (isTakenLogName(name)) refuse(`events.${name}: the client's \`logs.${name}\` is taken; choose another name`);
+    if (schema !== 'bytes' && !isSchema(schema))
+      refuse(`events.${name} must be a Standard Schema (of zod, valibot, arktype…), or 'bytes'`);
+    if (Object(schema).async === true) refuse(`the schema of events.${name} is async; a state machine cannot wait`);
+  }
+  return Object.freeze(Object.assign(Object.create(null), events));
 }
 
 function handlersOf(make: unknown, section: string, builder: string): Handlers {

@@ -113,6 +113,7 @@ export class TypedMachine implements StateMachine {
       case TYPED_QUERY.check:
         return checkCalls(this.#definition, this.#parts, decodeCalls(query));
       case TYPED_QUERY.fit:
+        this.#parts.events.checkLogs();
         checkTimers(this.#definition, this.#parts);
         checkFields(this.#definition, this.#parts);
         return [];

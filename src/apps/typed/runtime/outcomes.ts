@@ -85,13 +85,19 @@ function bounded(value: unknown, what: string, maxBytes: number): Uint8Array {
 }
 
 function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
-  const issues: InputIssue[] = found.slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
+  const issues = issuesOf(found);
+  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${wordsOf(issues)}`, issues);
+}
+
+export function issuesOf(found: readonly SchemaIssue[]): InputIssue[] {
+  return found.slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
     message: String(message).slice(0, MAX_ERROR_CHARACTERS),
     path: Array.from(path.slice(0, MAX_ISSUES), (step) => {
       const key = typeof step === 'object' && step !== null ? step.key : step;
       return typeof key === 'number' ? key : String(key).slice(0, 100);
     }),
   }));
-  const words = issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
-  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${words.join('; ')}`, issues);
 }
+
+export const wordsOf = (issues: readonly InputIssue[]): string =>
+  issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`)).join('; ');

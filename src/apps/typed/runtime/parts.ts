@@ -20,7 +20,7 @@ const MAGIC = 0x5059_5453;
 
 export class Parts {
   readonly logs = new LogTable();
-  readonly events = new Events(this.logs);
+  readonly events: Events;
   readonly timers = new TimerTable();
   readonly keys: IdempotencyKeys;
   store: Store;
@@ -28,6 +28,7 @@ export class Parts {
 
   constructor(definition: CheckedDefinition) {
     this.#definition = definition;
+    this.events = new Events(this.logs, definition.events);
     this.keys = new IdempotencyKeys(definition.idempotency);
     this.store = storeOf('the initial state', definition.state);
   }
@@ -67,6 +68,7 @@ export class Parts {
     this.keys.restore(next);
     this.timers.restore(iterator);
     this.logs.restore(rest);
+    this.events.declare();
     this.store = Store.restore(rest);
     for (const [to, migrate] of migrations) {
       const old = this.store.copy();

@@ -7,6 +7,7 @@ export const shop = (label: string) =>
   defineMachine({
     name: 'shop',
     state: () => ({ count: 0, notes: [] as string[], seats: new Map<string, string>() }),
+    events: { held: z.string() },
     commands: (command) => ({
       tick: command((state) => ++state.count),
       note: command(z.string(), (state, note) => state.notes.push(note)),
