@@ -39,22 +39,23 @@ export class ValueReader {
 
   value(depth = 0): unknown {
     const tag = this.#tag();
-    if (tag < TAG.date || tag > TAG.set) return this.#primitive(tag);
+    if (tag < TAG.date || tag > TAG.buffer) return this.#primitive(tag);
     if (--this.#objectsLeft < 0) throw malformed('too many objects');
     if (tag === TAG.date) return this.#date();
     if (tag === TAG.bytes) return new Uint8Array(this.#sized());
+    if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
     if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
     const count = this.#count();
     if (count > MAX_ENTRIES) throw malformed('too many entries');
-    if (tag === TAG.object) return this.#object(count, depth + 1);
+    if (tag === TAG.object) return this.#object({}, count, depth + 1);
+    if (tag === TAG.dictionary) return this.#object(Object.create(null), count, depth + 1);
     if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
     const items: unknown[] = [];
     while (items.length < count) items.push(this.value(depth + 1));
     return items;
   }
 
-  #object(count: number, depth: number): object {
-    const object: Record<string, unknown> = {};
+  #object(object: Record<string, unknown>, count: number, depth: number): object {
     let lastIndex = -1;
     for (let done = 0; done < count; done++) {
       const key = this.#primitive(this.#tag());

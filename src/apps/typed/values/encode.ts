@@ -61,7 +61,7 @@ export class ValueWriter {
 
   leaf(value: Date | Uint8Array): void {
     if (value instanceof Uint8Array) {
-      this.head(TAG.bytes, value.length);
+      this.head(Buffer.isBuffer(value) ? TAG.buffer : TAG.bytes, value.length);
       const at = this.#reserve(value.length);
       this.#bytes.set(value, at);
     } else this.#float(TAG.date, value.getTime());

@@ -4,7 +4,7 @@
  */
 
 import { addBytes, addItem, addTerm, type Hashed, TERM } from './hash.ts';
-import { type ContainerKind, isIndex, type Primitive } from './kinds.ts';
+import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
 
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
 export type Stored = Primitive | Leaf | List | Table;
@@ -24,6 +24,7 @@ export class Leaf implements Hashed {
     this.value = copyOf(value);
     if (this.value instanceof Uint8Array) addBytes(this, this.value);
     else addTerm(this, 1, TERM.is, 'date', this.value.getTime());
+    if (Buffer.isBuffer(value)) addTerm(this, 1, TERM.is, 'buffer', 0);
   }
 
   get changed(): boolean {
@@ -34,8 +35,12 @@ export class Leaf implements Hashed {
   }
 }
 
-export const copyOf = (value: Date | Uint8Array) =>
-  value instanceof Uint8Array ? new Uint8Array(value) : new Date(value.getTime());
+export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
+  if (!(value instanceof Uint8Array)) return new Date(value.getTime());
+  const bytes = new Uint8Array(value);
+  // Not from Node's pool, whose other content would show through `buffer`.
+  return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
+}
 
 export abstract class Container implements Hashed {
   high = 0;
@@ -191,7 +196,7 @@ export class Table extends Container {
 
   /** When an object got a key like "7" cannot be observed. Such entries are kept in front, and their order is not hashed. */
   #isOrdered(entry: Entry): boolean {
-    return this.kind !== 'object' || !isIndex(entry.key as string);
+    return !hasProperties(this.kind) || !isIndex(entry.key as string);
   }
 
   #join(left: Entry | undefined, right: Entry | undefined): void {
