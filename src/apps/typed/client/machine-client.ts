@@ -13,6 +13,7 @@ import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
+import { utf8Length } from '../values/text.ts';
 import { CommandSender } from './command-sender.ts';
 import { type EventLogs, logsWithEvents } from './event-logs.ts';
 import { answerOf, ask, invalidInput } from './outcomes.ts';
@@ -54,7 +55,7 @@ export interface MachineType {
 export interface MachineClient<Of extends MachineType> {
   /**
    * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
-   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`, before anything is logged;
+   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
    * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
    * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -97,7 +98,7 @@ const checkCommandOptions = optionsCheck<CommandOptions>({
   idempotencyKey: rules.rule(
     `a string of 1 to ${MAX_KEY_BYTES} bytes`,
     // In UTF-8, all lone surrogates become one character, so different keys would be the same.
-    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && Buffer.byteLength(key) <= MAX_KEY_BYTES,
+    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && utf8Length(key) <= MAX_KEY_BYTES,
   ),
 });
 
@@ -118,7 +119,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   function command(name: string, input: unknown, options: CommandOptions = NO_OPTIONS): Promise<unknown> {
     try {
       if (options !== NO_OPTIONS) checkCommandOptions(options);
-      return sender.send(callOf(name, input, options.idempotencyKey), input !== undefined, options);
+      return sender.send(callOf(name, input, options.idempotencyKey), options);
     } catch (error) {
       return Promise.reject(error);
     }

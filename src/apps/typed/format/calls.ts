@@ -3,23 +3,23 @@
  * `u8 length` and ASCII, and a value is a `u32 length` and bytes of the value format. A command or query is a `u8 kind`, and then:
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
- *   query, check: the same. A query has one call, and no key.
+ *   query: the same, with one call and no key.
  *   describe, fit: nothing.
  *
- * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value. If all calls pass a check,
- * the answer is `ALL_PASSED` instead.
+ * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value.
  */
 import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
+import { utf8At, utf8Length } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201 } as const;
-/** `check` validates the inputs of commands, and runs none. `fit` throws if the code does not fit the state or its timers. */
-export const TYPED_QUERY = { query: 200, check: 201, describe: 202, fit: 203, watch: 204 } as const;
+/** `fit` throws if the code does not fit the state or its timers. */
+export const TYPED_QUERY = { query: 200, describe: 202, fit: 203, watch: 204 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */
 export const OUTCOME = {
-  /** The value is what the handler has returned; undefined after a check. */
+  /** The value is what the handler has returned. */
   returned: 0,
   /** The value is a `RefusalFields`. */
   refused: 1,
@@ -69,10 +69,6 @@ export interface MachineDescription {
   readonly queries: readonly string[];
 }
 
-/** No outcome begins with this byte, and no other kind of state machine is likely to answer so. */
-export const ALL_PASSED: Uint8Array = Buffer.from('\xffpassed', 'latin1');
-export const haveAllPassed = (answer: Uint8Array): boolean => Buffer.compare(answer, ALL_PASSED) === 0;
-
 /** Throws a RangeError if a name or key is too long. */
 export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   const bytes = calls.reduce((sum, { name, key, input }) => sum + name.length + key.length + input.length + 6, 1);
@@ -80,12 +76,20 @@ export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   writer.u8(kind);
   for (const { name, key, input } of calls) {
     writer.ascii(name);
-    writer.u8(key === '' ? 0 : Buffer.byteLength(key));
-    if (key !== '') writer.raw(Buffer.from(key));
+    writeKey(writer, key);
     writer.u32(input.length);
     writer.raw(input);
   }
   return writer.written();
+}
+
+function writeKey(writer: ByteWriter, key: string): void {
+  const length = utf8Length(key);
+  if (length === key.length) writer.ascii(key);
+  else {
+    writer.u8(length);
+    writer.raw(Buffer.from(key));
+  }
 }
 
 /** Decodes all calls, so that malformed bytes throw before anything is changed. Inputs are views of `bytes`. */
@@ -97,7 +101,7 @@ export function decodeCalls(bytes: Uint8Array): Call[] {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
     const name = reader.ascii(CALL_NAME);
     const keyBytes = reader.u8();
-    const key = keyBytes === 0 ? '' : Buffer.from(reader.raw(keyBytes)).toString();
+    const key = keyBytes === 0 ? '' : utf8At(bytes, reader.skip(keyBytes), keyBytes);
     calls.push({ name, key, input: nextValue() });
   }
   return calls;

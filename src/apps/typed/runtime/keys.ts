@@ -69,10 +69,6 @@ export class IdempotencyKeys {
     return `${this.#byKey.size} ${this.#checksum}`;
   }
 
-  has(key: string): boolean {
-    return this.#byKey.has(key);
-  }
-
   /** The outcome of the first call with this key; 'other' if that had another fingerprint. */
   recall(key: string, fingerprint: string): CallOutcome | 'other' | null {
     const found = this.#byKey.get(key);

@@ -5,12 +5,10 @@
 import { Entry, type EntryContext, type RestoreMark, type StateMachine, textOf } from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import {
-  ALL_PASSED,
   type CallOutcome,
   decodeCalls,
   encodeOutcomes,
   FIRST_TYPED_KIND,
-  OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
 } from '../format/calls.ts';
@@ -19,7 +17,7 @@ import { decodeValue, encodeValue } from '../values/index.ts';
 import { guardAmbient, replace, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
-import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';
+import { answerQuery, checkFields, checkTimers, describe } from './queries.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
@@ -72,9 +70,7 @@ export class TypedMachine implements StateMachine {
 
   read(query: Uint8Array): Uint8Array {
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
-    const outcomes = within('a query', () => this.#answer(query));
-    const hasPassed = query[0] === TYPED_QUERY.check && outcomes.every(({ status }) => status === OUTCOME.returned);
-    return hasPassed ? ALL_PASSED : encodeOutcomes(outcomes);
+    return encodeOutcomes(within('a query', () => this.#answer(query)));
   }
 
   snapshot(): Iterable<Uint8Array> {
@@ -110,8 +106,6 @@ export class TypedMachine implements StateMachine {
         if (call === undefined || others.length > 0) throw new Error('a query has one call');
         return [answerQuery(this.#definition, this.#parts, call)];
       }
-      case TYPED_QUERY.check:
-        return checkCalls(this.#definition, this.#parts, decodeCalls(query));
       case TYPED_QUERY.fit:
         this.#parts.events.checkLogs();
         checkTimers(this.#definition, this.#parts);

@@ -10,8 +10,6 @@ import type { Parts } from './parts.ts';
 
 /** Leaves space for what is put around an answer. */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
-const ENOUGH_CHECK_BYTES = MAX_RESULT_BYTES / 2;
-const PASSED = outcomeOf(OUTCOME.returned, undefined);
 
 export function answerQuery({ queries }: CheckedDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
   const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES);
@@ -29,25 +27,6 @@ export function answerQuery({ queries }: CheckedDefinition, { store }: Parts, { 
   } catch (error) {
     return outcomeOfError(error);
   }
-}
-
-/** Keeps bad calls out of the log. What cannot be judged here passes, since `apply` checks again. */
-export function checkCalls({ commands }: CheckedDefinition, { keys }: Parts, calls: readonly Call[]): CallOutcome[] {
-  let bytes = 0;
-  return calls.map(({ name, key, input }) => {
-    // A repeated call gets its first outcome, even if the code has changed since.
-    if (bytes > ENOUGH_CHECK_BYTES || keys.has(key)) return PASSED;
-    try {
-      const handler = commands[name];
-      if (handler === undefined) throw unknownName('command', name, commands);
-      checkInput(handler, name, input);
-      return PASSED;
-    } catch (error) {
-      const outcome = outcomeOfThrown(error, name, ENOUGH_CHECK_BYTES / 2);
-      bytes += outcome.value.length;
-      return outcome;
-    }
-  });
 }
 
 /**

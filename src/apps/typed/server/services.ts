@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { type Caller, FULL_SHARE, randomHex, type Service, type WorkerContext } from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
-import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
+import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimerFigures, timersStatus } from '../timers/status.ts';
@@ -15,19 +15,13 @@ const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
-/** Answers the queries that need more, or less, than a linearizable read. Its report says whether the state may have changed. */
-export function queriesService(worker: Pick<WorkerContext, 'read' | 'barrier' | 'readApplied'>): Service {
+/** Answers watched queries. Its report says whether the state may have changed. */
+export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
-  // Inputs that pass are checked again when they are applied, so they need no quorum here. A refusal is final, so it must not
-  // come from code that a deploy has replaced.
-  const check = async (query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> => {
-    const answer = await worker.readApplied(query);
-    return haveAllPassed(answer) ? answer : await worker.read(query, timeoutMillis);
-  };
   return {
     read(query, caller) {
       if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
-      return query[0] === TYPED_QUERY.check ? check(query, caller.timeoutMillis) : null;
+      return null;
     },
     applied(hasChanged) {
       if (hasChanged === true) watched.applied();

@@ -4,7 +4,6 @@ import { decodePage, encodeRead } from '../../../../src/apps/logs/format/queries
 import {
   decodeOutcomes,
   encodeCalls,
-  haveAllPassed,
   OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
@@ -45,11 +44,6 @@ export class Running {
 
   query(name: string, input?: unknown): Seen {
     return seen(this.machine.read(bytesOf(TYPED_QUERY.query, name, input)));
-  }
-
-  check(name: string, input?: unknown): Seen {
-    const answer = this.machine.read(bytesOf(TYPED_QUERY.check, name, input));
-    return haveAllPassed(answer) ? ['returned', undefined] : seen(answer);
   }
 
   operate(operation: Operation): number {

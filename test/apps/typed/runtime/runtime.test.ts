@@ -179,13 +179,10 @@ test('inputs are checked by a query and again when applied; what needs the clock
       }),
     }),
   );
-  for (const way of ['check', 'call'] as const) {
-    const [status, issues] = running[way]('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
-    assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
-    assert.equal(running[way]('constructor')[0], 'unknown');
-    assertFailed(running[way]('slow', 1), /async/);
-  }
-  assert.equal(running.check('plan', 1)[0], 'returned');
+  const [status, issues] = running.call('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
+  assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
+  assert.equal(running.call('constructor')[0], 'unknown');
+  assertFailed(running.call('slow', 1), /async/);
   assert.deepEqual([running.call('plan', 1)[0], running.call('plan', 2e6)[0]], ['invalid', 'returned']);
   assert.equal(new Running(bank).call('refund', { account: 'a', amount: 1 })[0], 'unknown');
 });
