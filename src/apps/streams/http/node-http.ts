@@ -35,6 +35,10 @@ class NodeResponder implements Responder {
     this.#response = response;
   }
 
+  get needsLength(): boolean {
+    return this.#response.req.httpVersion !== '1.1';
+  }
+
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
     const response = this.#response;
     if (isLast) response.shouldKeepAlive = false;
@@ -42,7 +46,8 @@ class NodeResponder implements Responder {
     else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
   }
 
-  begin(status: number, headers: ResponseHeaders): void {
+  begin(status: number, headers: ResponseHeaders, length: number | undefined): void {
+    if (length !== undefined) this.#response.setHeader('content-length', length);
     this.#response.on('drain', () => this.events.drained());
     this.#response.writeHead(status, headers).flushHeaders();
   }
@@ -60,12 +65,18 @@ class NodeResponder implements Responder {
   }
 }
 
-function headOf({ method = '', url = '', rawHeaders }: IncomingMessage): RequestHead {
+function headOf({ method = '', url = '', httpVersion, rawHeaders }: IncomingMessage): RequestHead {
   const headers = new Map<string, string>();
   for (let at = 0; at < rawHeaders.length; at += 2)
     addHeader(headers, rawHeaders[at]!.toLowerCase(), rawHeaders[at + 1]!);
   const mark = url.indexOf('?');
-  return { method, path: mark < 0 ? url : url.slice(0, mark), query: mark < 0 ? '' : url.slice(mark + 1), headers };
+  return {
+    isHttp10: httpVersion === '1.0',
+    method,
+    path: mark < 0 ? url : url.slice(0, mark),
+    query: mark < 0 ? '' : url.slice(mark + 1),
+    headers,
+  };
 }
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
