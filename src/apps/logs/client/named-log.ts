@@ -1,7 +1,14 @@
 /** One named log, as its writers and readers see it. */
 
 import { types } from 'node:util';
-import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
+import {
+  type CallOptions,
+  checkArgument,
+  optionsCheck,
+  rules,
+  ScriptoriumError,
+  type Semaphore,
+} from '../../../service.ts';
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
@@ -86,6 +93,7 @@ export interface Access {
   readonly sender: Sender;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
+  readonly suspects: Semaphore;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 

@@ -1,6 +1,6 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
-import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
+import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules, Semaphore } from '../../../service.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
@@ -52,6 +52,7 @@ export class NamedLogs {
     this.#access = {
       sender: new Sender(service, options),
       follows: pollsOfLogs(service, options.deadlineMillis),
+      suspects: new Semaphore(1),
       pages: new PageFetcher(service, options),
       read,
     };
