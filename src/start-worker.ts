@@ -14,6 +14,7 @@ const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   logs: { load: async () => (await import('./apps/logs/server/server.ts')).logsService },
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
   timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
+  commands: { load: async () => (await import('./apps/typed/server/commands.ts')).commandsService },
 };
 
 /** Options of `WorkerNode.start`. */

@@ -4,6 +4,7 @@
  */
 import { Entry, type EntryContext, type RestoreMark, type StateMachine, textOf } from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
+import { CallCounts } from '../format/call-counts.ts';
 import {
   type CallOutcome,
   decodeCalls,
@@ -22,10 +23,11 @@ import { answerQuery, checkFields, checkTimers, describe } from './queries.ts';
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
 export class TypedMachine implements StateMachine {
-  readonly requiredServices = ['logs', 'queries', 'timers'];
+  readonly requiredServices = ['logs', 'queries', 'timers', 'commands'];
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
+  readonly #counts: CallCounts;
   readonly #logs: StateMachine;
   /** Since `report`. No part of the state. */
   #hasApplied = false;
@@ -36,6 +38,7 @@ export class TypedMachine implements StateMachine {
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);
+    this.#counts = new CallCounts(definition);
     this.#logs = namedLogsOf(this.#parts.logs);
   }
 
@@ -50,7 +53,9 @@ export class TypedMachine implements StateMachine {
     return within(entry, () => {
       if (!this.#parts.logs.isHeld) this.#commands.fireDue(entry);
       if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
-      return encodeOutcomes(this.#commands.call(calls, entry));
+      const outcomes = this.#commands.call(calls, entry);
+      this.#counts.add(calls, outcomes);
+      return encodeOutcomes(outcomes);
     });
   }
 
@@ -93,6 +98,7 @@ export class TypedMachine implements StateMachine {
     const figures = logs.isHeld ? { ...timers.figures, nextMillis: null } : timers.figures;
     const unresolved = this.#commands.unresolvedTimers;
     return {
+      commands: this.#counts.report,
       logs: logs.reportOf(changed),
       queries: changed !== null,
       timers: unresolved === 0 ? figures : { ...figures, unresolved },

@@ -1,4 +1,4 @@
-/** The two services of a typed state machine besides its named logs. */
+/** The services for the queries and the timers of a typed state machine. */
 
 import { createHash } from 'node:crypto';
 import { type Caller, FULL_SHARE, randomHex, type Service, type WorkerContext } from '../../../service.ts';

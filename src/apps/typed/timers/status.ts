@@ -1,5 +1,5 @@
 /** What a worker reports of the timers of a typed state machine. It quotes errors of users' code. */
-import { formatCount, formatCounted, formatSpan, type ServiceStatus } from '../../../service.ts';
+import { formatCount, formatCounted, formatSpan, type ServiceStatus, type StatusTile } from '../../../service.ts';
 
 /** The timers of a typed state machine. */
 export interface TimerFigures {
@@ -26,6 +26,7 @@ const LATE_MILLIS = 10_000;
 /** All workers have the same timers, so only the one that `leads` reports those that have failed. */
 export const timersStatus = (timers: TimersStatus, leads = true): ServiceStatus => ({
   figures: timers,
+  tiles: [tileOf(timers)],
   findings: [
     {
       code: 'late-timers',
@@ -56,4 +57,17 @@ function describe({ pending, nextMillis, failed, lastFailure }: TimersStatus): s
   if (failed > 0) parts.push(`${formatCount(failed)} FAILED, see the named log failed-timers`);
   if (lastFailure !== null) parts.push(`last in ${lastFailure}`);
   return parts.join('; ');
+}
+
+function tileOf({ pending, unresolved, lateMillis }: TimersStatus): StatusTile {
+  const troubles = [
+    ...(unresolved === undefined ? [] : [`${formatCount(unresolved)} failed`]),
+    ...(lateMillis < LATE_MILLIS ? [] : [`late by ${formatSpan(lateMillis)}`]),
+  ];
+  return {
+    label: 'Timers',
+    value: `${formatCount(pending)} pending`,
+    note: troubles.join(', ') || 'none is failing or late',
+    health: troubles.length === 0 ? 'good' : 'warning',
+  };
 }
