@@ -4,6 +4,7 @@
  */
 
 export type { AsJson, EventLog, EventLogs } from './apps/typed/client/event-logs.ts';
+export type { FailedTimer, FailedTimers } from './apps/typed/client/failed-timers.ts';
 export {
   type CallArguments,
   type CommandOptions,

@@ -16,6 +16,7 @@ import { encodeValue } from '../values/index.ts';
 import { utf8Length } from '../values/text.ts';
 import { CommandSender } from './command-sender.ts';
 import { type EventLogs, logsWithEvents } from './event-logs.ts';
+import { type FailedTimers, failedTimersOf } from './failed-timers.ts';
 import { answerOf, ask, invalidInput } from './outcomes.ts';
 import { Watches } from './watches.ts';
 
@@ -85,6 +86,8 @@ export interface MachineClient<Of extends MachineType> {
    * @example for await (const { value } of seats.logs.holds.follow()) console.log(value.seat);
    */
   readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
+  /** The timers that have thrown, with their errors. */
+  readonly failedTimers: FailedTimers;
 }
 
 const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
@@ -139,7 +142,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   }
 
   const client = { commands: byName(command), queries: byName(query), watch: byName(watch) };
-  return { ...client, logs: logsWithEvents(service) } as MachineClient<Of>;
+  return { ...client, logs: logsWithEvents(service), failedTimers: failedTimersOf(service) } as MachineClient<Of>;
 }
 
 function callOf(name: string, input: unknown, key = ''): Call {

@@ -5,6 +5,7 @@
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query: the same, with one call and no key.
  *   describe, fit: nothing.
+ *   Those of timers, and their answers, are in timers/format.ts.
  *
  * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value.
  */
@@ -13,9 +14,9 @@ import { utf8At, utf8Length } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
-export const TYPED_COMMAND = { calls: 200, fire: 201 } as const;
+export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211 } as const;
 /** `fit` throws if the code does not fit the state or its timers. */
-export const TYPED_QUERY = { query: 200, describe: 202, fit: 203, watch: 204 } as const;
+export const TYPED_QUERY = { query: 200, describe: 202, fit: 203, watch: 204, failedTimers: 210 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */
 export const OUTCOME = {

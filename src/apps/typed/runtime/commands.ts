@@ -8,7 +8,6 @@ import { fingerprintOf } from './keys.ts';
 import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
-const FAILED_TIMERS = 'failed-timers';
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
@@ -75,35 +74,7 @@ export class Commands {
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
     };
-    this.#parts.timers.fireDue(entry.timestampMillis, fire, (timer) => this.#noteFailure(timer, entry));
-  }
-
-  skipped(entry: EntryContext): void {
-    this.#parts.timers.skipped(entry.timestampMillis, (timer) => this.#noteFailure(timer, entry));
-  }
-
-  /** The failed timers that are still in their log; all of them while that takes no records. */
-  get unresolvedTimers(): number {
-    const { timers, logs } = this.#parts;
-    if (timers.failed === 0) return 0;
-    const { id, isClosed, fence, records } = logs.at(FAILED_TIMERS);
-    const isRefusing = id === 0 ? !logs.admits(1) : isClosed || fence !== 0;
-    return isRefusing ? timers.failed : records.nextIndex - records.firstIndex;
-  }
-
-  /** The error is left out: versions of Node.js word theirs differently, and all workers must have the same log. */
-  #noteFailure({ command, id, dueMillis, input }: Timer, entry: EntryContext): void {
-    const { events } = this.#parts;
-    const brief = { name: command, id, dueMillis };
-    for (const event of [{ ...brief, input: decodeValue(input) }, brief]) {
-      try {
-        events.emit(FAILED_TIMERS, event, entry.timestampMillis);
-        break;
-      } catch {
-        // JSON cannot hold the input, or somebody has closed the log. `status` counts the failure in any case.
-      }
-    }
-    events.commit(entry);
+    this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
 
   #call({ name, key, input }: Call, entry: Entry): CallOutcome {
@@ -152,8 +123,8 @@ export class Commands {
         } catch (error) {
           throw isTimer ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
-        // A timer cannot be sent again. The leader's throttle holds back the entries that fire it.
-        if (!isTimer && events.mustWait)
+        // A timer never gets here at the bound: it waits in its queue.
+        if (events.mustWait)
           throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);

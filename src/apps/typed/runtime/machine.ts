@@ -14,6 +14,7 @@ import {
   TYPED_QUERY,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
+import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { guardAmbient, replace, within } from './ambient.ts';
 import { Commands } from './commands.ts';
@@ -45,6 +46,10 @@ export class TypedMachine implements StateMachine {
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
     if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
+    if (kind === TYPED_COMMAND.retryTimers || kind === TYPED_COMMAND.dropTimers) {
+      const dueMillis = kind === TYPED_COMMAND.retryTimers ? context.timestampMillis : null;
+      return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
+    }
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
     const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
@@ -70,11 +75,12 @@ export class TypedMachine implements StateMachine {
 
   skipped(entry: EntryContext): void {
     this.#hasApplied = true;
-    if (!this.#parts.logs.isHeld) this.#commands.skipped(entry);
+    if (!this.#parts.logs.isHeld) this.#parts.timers.skipped(entry.timestampMillis);
   }
 
   read(query: Uint8Array): Uint8Array {
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
+    if (query[0] === TYPED_QUERY.failedTimers) return this.#parts.timers.failedPage(FAILED_QUERY.decode(query));
     return encodeOutcomes(within('a query', () => this.#answer(query)));
   }
 
@@ -96,12 +102,11 @@ export class TypedMachine implements StateMachine {
     const changed = logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
     const figures = logs.isHeld ? { ...timers.figures, nextMillis: null } : timers.figures;
-    const unresolved = this.#commands.unresolvedTimers;
     return {
       commands: this.#counts.report,
       logs: logs.reportOf(changed),
       queries: changed !== null,
-      timers: unresolved === 0 ? figures : { ...figures, unresolved },
+      timers: timers.mustWait ? { ...figures, mustWait: true } : figures,
     };
   }
 

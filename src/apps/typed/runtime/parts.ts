@@ -21,7 +21,7 @@ const MAGIC = 0x5059_5453;
 export class Parts {
   readonly logs = new LogTable();
   readonly events: Events;
-  readonly timers = new TimerTable();
+  readonly timers = new TimerTable(() => this.logs.ledger.admitsCopies);
   readonly keys: IdempotencyKeys;
   store: Store;
   readonly #definition: CheckedDefinition;

@@ -52,7 +52,8 @@ export function checkTimers(definition: CheckedDefinition, { timers }: Parts): v
     try {
       checkInput(timerHandler(definition, command), command, input);
     } catch (error) {
-      const remedy = 'keep its handler and schema until such timers have fired';
+      const remedy =
+        'keep its handler and schema until such timers have fired, or `timers drop` has removed those that failed';
       throw new Error(`a pending timer could not run (${(error as Error).message}); ${remedy}`);
     }
   }

@@ -6,7 +6,7 @@ import { Waiters } from '../../logs/server/waiters.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
-import { type TimerFigures, timersStatus } from '../timers/status.ts';
+import { type TimersReport, timersStatus } from '../timers/status.ts';
 
 /** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
@@ -35,7 +35,7 @@ export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readAppl
  * entries for one timer, do no harm.
  */
 export function timersService(worker: WorkerContext): Service {
-  let timers: TimerFigures | undefined;
+  let timers: TimersReport | undefined;
   let hasBacklog = false;
   let failure: string | null = null;
   const fire = async (): Promise<void> => {
@@ -49,9 +49,10 @@ export function timersService(worker: WorkerContext): Service {
     failure = null;
   };
   return {
-    applied(report: TimerFigures | undefined) {
+    applied(report: TimersReport | undefined) {
       timers = report;
-      worker.wakeAt(timers?.nextMillis ?? null);
+      // The entry that commits a pack brings the next report.
+      worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>
       fire().catch((error: Error) => {
@@ -60,9 +61,11 @@ export function timersService(worker: WorkerContext): Service {
       }),
     status() {
       if (timers === undefined) return undefined;
-      const { nextMillis } = timers;
+      const { mustWait, ...figures } = timers;
+      const { nextMillis } = figures;
+      const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
       const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null }, worker.isLeader());
+      return timersStatus({ ...figures, lateMillis, firingError: lateMillis > 0 ? why : null }, worker.isLeader());
     },
   };
 }

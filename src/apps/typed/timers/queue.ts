@@ -9,6 +9,16 @@ export interface Timer {
   readonly command: string;
   /** An encoded value. */
   readonly input: Uint8Array;
+  /** Null unless it has thrown. */
+  readonly failure: Failure | null;
+}
+
+interface Failure {
+  readonly attempts: number;
+  /** It is in no queue, and waits for an operator. */
+  readonly isGivenUp: boolean;
+  /** Snapshots keep it, but no digest or result may depend on it: versions of Node.js word their errors differently. */
+  readonly error: string;
 }
 
 export interface QueuedTimer extends Timer {

@@ -63,7 +63,7 @@ function plain(value: unknown): unknown {
 const escaped = (character: string): string => `\\u00${character.charCodeAt(0).toString(16)}`;
 
 /** Writes a value of a typed state machine as JSON, which has fewer kinds of values. */
-function valueToJson(value: unknown, indent = 0): string {
+export function valueToJson(value: unknown, indent = 0): string {
   function replace(this: Record<string, unknown>, key: string, converted: unknown): unknown {
     const original = this[key]; // a Buffer has already made an object of itself
     return original instanceof Uint8Array ? Buffer.from(original).toString('base64') : plain(converted);

@@ -18,6 +18,7 @@ export const shop = (label: string) =>
         return { at: new Date(context.now) };
       }),
       large: command(z.number(), (_state, bytes) => new Uint8Array(bytes)),
+      failLater: command((_state, _input, context) => context.after(0, 'fail')),
       fail: command((state): void => {
         state.count++;
         throw new Error('a bug');
