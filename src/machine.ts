@@ -13,6 +13,7 @@ export {
   machineClient,
   type WatchOptions,
 } from './apps/typed/client/machine-client.ts';
+export { readState, type StateOptions } from './apps/typed/client/state.ts';
 export type {
   CheckedDefinition,
   CommandBuilder,
@@ -25,12 +26,15 @@ export type {
   InputOf,
   Machine,
   MachineDefinition,
+  Migrated,
   QueryBuilder,
   ResultOf,
+  Successor,
   Synchronous,
   TimerOptions,
 } from './apps/typed/format/definition.ts';
 export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
+export type { StatePage } from './apps/typed/format/state.ts';
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

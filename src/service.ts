@@ -111,6 +111,6 @@ export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.t
 // For a state machine that wraps the code of others
 
 export { keepShape } from './base/keep-shape.ts';
-export type { MachineRuntime } from './node/machine/code.ts';
+export type { MachineRuntime, RecentCalls, TrialOutcome } from './node/machine/code.ts';
 export { Entry } from './node/machine/entry.ts';
 export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';

@@ -16,6 +16,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   },
   'Data:': {
     call: async () => [(await import('../services/typed/commands.ts')).call],
+    state: async () => [(await import('../services/typed/state.ts')).state],
     log: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
     timers: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
   },

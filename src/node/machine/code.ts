@@ -39,12 +39,33 @@ export type Program = Bundle | { readonly module: string };
 export interface MachineRuntime {
   /** Whether this bundle, which imports the entry point, runs on the runtime. */
   claims(text: string): boolean;
-  /** Returns the text with whatever else its hash must cover. `map`: its source map. */
-  seal(text: string, map: string): string;
+  /** Returns the text with whatever else its hash must cover. */
+  seal(text: string): string;
   /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
   readonly trialQuery: Uint8Array;
+  /** Queries that do the work of recent calls without an effect, and succeed with the old code, of which `read` asks a copy. */
+  probesFor(recent: RecentCalls, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
+  /** What became of each call in a command or probe. */
+  outcomesOf(request: Uint8Array, answer: Uint8Array): TrialOutcome[];
+}
+
+/** What a state machine was asked shortly before a deploy. */
+export interface RecentCalls {
+  /** The oldest first. */
+  readonly commands: readonly Uint8Array[];
+  readonly queries: readonly Uint8Array[];
+  /** The log's time at its last entry, in milliseconds since 1970. */
+  readonly nowMillis: number;
+}
+
+/** What became of one call in the trial of a deploy. */
+export interface TrialOutcome {
+  /** The error that a bug has thrown; null if the call has returned, or was refused on purpose. */
+  readonly failure: string | null;
+  /** Equal for equal answers, and for all failures. */
+  readonly checksum: number;
 }
 
 /** Null if no runtime claims the bundle. Loads only entry points that the bundle imports. */

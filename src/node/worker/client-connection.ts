@@ -20,6 +20,7 @@ import {
   encodeWithBody,
   MAX_RESULTS_BYTES,
   type Settings,
+  type SwapPreview,
   type SwapStep,
 } from '../../wire/client-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
@@ -59,6 +60,8 @@ export interface ClientBackend {
   skip(index: Index): Promise<void>;
   /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
   swap(to: MachineCode, step: SwapStep): Promise<void>;
+  /** See `previewCode`. */
+  preview(to: MachineCode, query: Uint8Array): Promise<SwapPreview>;
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
@@ -177,6 +180,11 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     } else if (message.kind === 'skip') {
       backend.skip(message.index).then(
         () => answer({ kind: 'skipped', request }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'swap' && message.preview !== undefined) {
+      backend.preview(message.code, new Uint8Array(message.preview)).then(
+        (preview) => answer({ kind: 'swapped', request, preview }),
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'swap') {

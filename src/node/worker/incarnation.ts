@@ -326,6 +326,7 @@ export class WorkerIncarnation {
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
+      preview: (to, query) => this.#withJobs(({ deploys }) => deploys.preview(to, query)),
       swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
       status: () => statusOf(this.#options, this),
       override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),

@@ -55,7 +55,7 @@ export async function startCluster(
   /** Stops the worker if it runs, and starts it with `module`. */
   const start = async (number: number, module: URL): Promise<WorkerNode> =>
     await rig.startWorker(`w${number}`, { ...(await tlsOf('worker', `w${number}`)), machine: { module } });
-  return { contacts: { ...rig.contacts, workers: [] }, start, tlsOf };
+  return { contacts: { ...rig.contacts, workers: [] }, file: rig.file, start, tlsOf };
 }
 
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

@@ -4,10 +4,11 @@
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query: the same, with one call and no key.
- *   describe, fit: nothing.
+ *   describe, fit, timerProbes: nothing.
+ *   state, probe: bytes of the value format; see state.ts and probes.ts.
  *   Those of timers, and their answers, are in timers/format.ts.
  *
- * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value.
+ * The answer has an outcome for each call, or else one (`fit`: none): a `u8 status` and a value.
  */
 import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
 import { utf8At, utf8Length } from '../values/text.ts';
@@ -16,7 +17,16 @@ import { utf8At, utf8Length } from '../values/text.ts';
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211 } as const;
 /** `fit` throws if the code does not fit the state or its timers. */
-export const TYPED_QUERY = { query: 200, describe: 202, fit: 203, watch: 204, failedTimers: 210 } as const;
+export const TYPED_QUERY = {
+  query: 200,
+  describe: 202,
+  fit: 203,
+  watch: 204,
+  failedTimers: 210,
+  state: 220,
+  probe: 221,
+  timerProbes: 222,
+} as const;
 
 /** What became of a call. Only `returned` has changed the state. */
 export const OUTCOME = {

@@ -106,6 +106,24 @@ export interface IdempotencyOptions {
   readonly maxKeys?: number;
 }
 
+/** A number in decimal digits, plus one. */
+export type Successor<Digits extends string> = Digits extends `${infer Tens}9`
+  ? `${Tens extends '' ? 1 : Successor<Tens>}0`
+  : {
+      [Last in 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8]: Digits extends `${infer Tens}${Last}`
+        ? `${Tens}${[1, 2, 3, 4, 5, 6, 7, 8, 9][Last]}`
+        : never;
+    }[0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8];
+
+/** What the migration to version `To` must return. `Olds` has what each migration takes. */
+export type Migrated<To, Olds, State> = [Successor<`${To & (number | string)}`>] extends [
+  `${infer Next extends number}`,
+]
+  ? Olds extends Record<Next, infer Old>
+    ? Old
+    : State
+  : State;
+
 /** What `defineMachine` takes. Write `state` first: the compiler infers from top to bottom. */
 export interface MachineDefinition<
   State,
@@ -113,6 +131,7 @@ export interface MachineDefinition<
   Queries extends Handlers,
   Timers extends Handlers,
   Events extends EventSchemas = EventSchemas,
+  Olds = unknown,
 > {
   /** Code with another name never takes over the state. */
   readonly name: string;
@@ -120,8 +139,12 @@ export interface MachineDefinition<
   readonly version?: number;
   /** Makes the initial state: an object of plain data. */
   readonly state: () => State;
-  /** By the version that they lead to. Each takes the state of the version before, and returns the new one. */
-  readonly migrations?: Readonly<Record<number, (old: never) => object>>;
+  /**
+   * By the version that they lead to. Each declares the type of the state that it takes, and must return what the next one
+   * takes; the last one, the type of `state`. A new top-level field needs none: it gets its value from `state`.
+   * @example migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }
+   */
+  readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
   readonly idempotency?: IdempotencyOptions;
   /**
    * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.

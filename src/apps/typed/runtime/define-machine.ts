@@ -35,7 +35,10 @@ export function defineMachine<
   Queries extends Handlers = Record<never, never>,
   Timers extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
->(definition: MachineDefinition<State, Commands, Queries, Timers, Events>): Machine<State, Commands, Queries, Events> {
+  Olds = unknown,
+>(
+  definition: MachineDefinition<State, Commands, Queries, Timers, Events, Olds>,
+): Machine<State, Commands, Queries, Events> {
   const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events>;
   const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
   noteOrigin(machine);

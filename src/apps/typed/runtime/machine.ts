@@ -14,12 +14,16 @@ import {
   TYPED_QUERY,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
+import type { Probe } from '../format/probes.ts';
+import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { guardAmbient, replace, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
-import { answerQuery, checkFields, checkTimers, describe } from './queries.ts';
+import { answerProbe, timerProbes } from './probes.ts';
+import { answerQuery, checkTimers, describe } from './queries.ts';
+import { statePage } from './state-pages.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
@@ -120,8 +124,14 @@ export class TypedMachine implements StateMachine {
       case TYPED_QUERY.fit:
         this.#parts.events.checkLogs();
         checkTimers(this.#definition, this.#parts);
-        checkFields(this.#definition, this.#parts);
+        if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);
         return [];
+      case TYPED_QUERY.probe:
+        return [answerProbe(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Probe)];
+      case TYPED_QUERY.timerProbes:
+        return [timerProbes(this.#parts)];
+      case TYPED_QUERY.state:
+        return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];
       case TYPED_QUERY.describe:
         return [describe(this.#definition)];
       default:

@@ -29,23 +29,6 @@ export function answerQuery({ queries }: CheckedDefinition, { store }: Parts, { 
   }
 }
 
-/**
- * Asked of new code before it is deployed. Throws if the state lacks a field that this code begins with, which is what a
- * forgotten migration leaves. Only the top level can be judged: below it, keys are data as often as they are fields.
- */
-export function checkFields({ state: initial, version }: CheckedDefinition, { store }: Parts): void {
-  const fresh = initial() as object;
-  if (Array.isArray(fresh)) return;
-  const fields = Object.entries(fresh).flatMap(([field, value]) => (value === undefined ? [] : [field]));
-  const missing = store.view((state) => fields.filter((field) => !Object.hasOwn(state as object, field)));
-  if (missing.length === 0) return;
-  const inMigration = version === 1 ? '' : `, or return it from migrations.${version} if that has not run yet`;
-  throw new Error(
-    `the state lacks ${missing.join(', ')}, which \`state()\` gives only to a new cluster; ` +
-      `add it in a migration to \`version: ${version + 1}\`${inMigration}`,
-  );
-}
-
 /** Asked of new code before it is deployed. Throws if a pending timer could not run. */
 export function checkTimers(definition: CheckedDefinition, { timers }: Parts): void {
   for (const { command, input } of timers.pending()) {

@@ -1,7 +1,14 @@
 /** The services for the queries and the timers of a typed state machine. */
 
 import { createHash } from 'node:crypto';
-import { type Caller, FULL_SHARE, randomHex, type Service, type WorkerContext } from '../../../service.ts';
+import {
+  type Caller,
+  FULL_SHARE,
+  randomHex,
+  ScriptoriumError,
+  type Service,
+  type WorkerContext,
+} from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
@@ -15,11 +22,17 @@ const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
+/** A probe runs a command's handler, which on the state that serves only the log may do. */
+const isForTrials = (query: Uint8Array): boolean =>
+  query[0] === TYPED_QUERY.probe || query[0] === TYPED_QUERY.timerProbes;
+const onlyForTrials = (): Error => new ScriptoriumError('BAD_OPTION', 'only the trial of a deploy asks this query');
+
 /** Answers watched queries. Its report says whether the state may have changed. */
 export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
   return {
     read(query, caller) {
+      if (isForTrials(query)) return Promise.reject(onlyForTrials());
       if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
       return null;
     },
@@ -131,6 +144,7 @@ class WatchedQueries {
 
   /** Linearizable, so a caller that asks one request after the other never goes back in time, whichever workers answer. */
   async read({ query, knownHash, waitMillis }: WatchRequest, caller: Caller): Promise<Uint8Array> {
+    if (isForTrials(query)) throw onlyForTrials();
     const key = hashOf(query);
     let shared: SharedQuery | undefined;
     try {

@@ -8,7 +8,7 @@ import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, integer, toggle } from '../../options/options.ts';
 import { note, print, printAll } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
-import { valueToJson } from './commands.ts';
+import { valueToJson } from './json.ts';
 
 const NOT_TYPED = 'which was not made by defineMachine: nothing was done';
 const DEADLINE = { deadlineMillis: DEADLINE_MILLIS };

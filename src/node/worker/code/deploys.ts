@@ -10,7 +10,7 @@ import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
 import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { SwapStep } from '../../../wire/client-protocol.ts';
+import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
@@ -18,7 +18,7 @@ import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
-import { proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
+import { previewCode, proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -74,6 +74,12 @@ export class Deploys {
     if (!host.isNamed) return refusal === null ? null : { wanted: host.code.hash, refusal };
     const wanted = this.#wanted;
     return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
+  }
+
+  async preview({ file, hash }: MachineCode, query: Uint8Array): Promise<SwapPreview> {
+    const to = { file, hash };
+    await this.#thread.library.programOf(to);
+    return await previewCode(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
   }
 
   /** The role has changed, or entries are applied while proposals wait for the name. */

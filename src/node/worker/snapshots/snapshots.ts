@@ -122,6 +122,11 @@ export class Snapshots {
     return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
   }
 
+  /** Calls `use` with a throw-away state machine that has no state yet. */
+  withEmptyCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.#inTurn(() => this.#copies().withEmpty(use));
+  }
+
   /** Resolves when all work that was begun has ended. */
   async ended(): Promise<void> {
     await this.#turn;

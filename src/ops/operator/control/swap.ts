@@ -6,7 +6,7 @@ import type { MachineCode } from '../../../core/types.ts';
 import { connectTo } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
-import { encodeRequest, type SwapStep } from '../../../wire/client-protocol.ts';
+import { encodeRequest, type SwapPreview, type SwapStep } from '../../../wire/client-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { takeSnapshot } from './snapshots.ts';
@@ -25,6 +25,16 @@ const POLL_MILLIS = 200;
 export async function swapMachine(contacts: Contacts, path: string, replays = false): Promise<Snapshot> {
   const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
   return await swapCode(contacts, own, replays);
+}
+
+/** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
+export async function previewSwap(contacts: Contacts, path: string, query: Uint8Array): Promise<SwapPreview> {
+  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
+  const preview = await ask((await findLeader(contacts)).address, contacts, own, 'try', query);
+  if (preview !== undefined) return preview;
+  throw new ScriptoriumError('BAD_FRAME', 'the leader has answered a dry run with something else', {
+    outcome: 'not-executed',
+  });
 }
 
 /** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
@@ -68,11 +78,19 @@ async function snapshotOf(code: MachineCode, contacts: Contacts, heartbeatMillis
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
 }
 
-async function ask(address: string, access: Access, code: MachineCode, step: SwapStep): Promise<void> {
+async function ask(
+  address: string,
+  access: Access,
+  code: MachineCode,
+  step: SwapStep,
+  preview?: Uint8Array,
+): Promise<SwapPreview | undefined> {
   const worker = await connectTo(address, access);
   try {
-    const answer = await worker.request((request) => encodeRequest({ kind: 'swap', request, step, code }));
-    if (answer.kind !== 'failure') return;
+    const answer = await worker.request((request) =>
+      encodeRequest({ kind: 'swap', request, step, code, ...(preview && { preview }) }),
+    );
+    if (answer.kind !== 'failure') return answer.kind === 'swapped' ? answer.preview : undefined;
     const { outcome, message } = answer;
     throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {
       outcome: step === 'try' ? 'not-executed' : outcome, // a trial has no effect

@@ -17,13 +17,15 @@ test('`call` runs commands and queries, watches, and tells its failures apart; `
   await commands.tick(undefined, { idempotencyKey: 'k' });
   const place = ['--workers', worker.address];
   const call = (...words: string[]) => scriptorium('call', ...words, ...place);
-  const [repeated, kinds, refused, invalid, unknown] = await Promise.all([
+  const [repeated, kinds, refused, invalid, unknown, state] = await Promise.all([
     call('tick', '--idempotency-key', 'k'),
     call('kinds'),
     call('hold', '{"seat":"A1","user":"bob"}'),
     call('hold', '{"seat":1}'),
     call('hodl'),
+    scriptorium('state', '--limit', '2', ...place),
   ]);
+  assert.deepEqual([state.stdout, state.stderr], ['{"count":1,"notes":[]}\n', '2 of 3; the next page is --from 2\n']);
   assert.deepEqual([repeated.code, repeated.stdout], [0, '1\n']);
   const printed = { names: { a: '1' }, pairs: [[1, ['x']]], at: '1970-01-01T00:00:00.000Z', bytes: 'aGk=' };
   assert.deepEqual(JSON.parse(kinds.stdout), printed);

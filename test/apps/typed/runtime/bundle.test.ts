@@ -14,11 +14,12 @@ function moduleWith(top: string): URL {
   return pathToFileURL(join(writeTree({ 'm.mjs': source }), 'm.mjs'));
 }
 
-test('errors name lines, so code that has moved to other lines is other code; its directory does not count', async () => {
+test('neither formatting nor comments nor the directory make other code', async () => {
   const bundleWith = (top: string) => bundleModule(moduleWith(top));
-  const [one, elsewhere, moved] = [await bundleWith(''), await bundleWith(''), await bundleWith('\n')];
-  assert.equal(one.hash, elsewhere.hash);
-  assert.notEqual(one.hash, moved.hash);
+  const one = await bundleWith("export const fees = { wire: [1, 'a'], of: x => x };");
+  const formatted = await bundleWith('\nexport const fees = {\n// why\nwire: [\n1,\n"a",\n],\nof: (x) =>\nx,\n}');
+  assert.equal(one.hash, formatted.hash);
+  assert.notEqual(one.hash, (await bundleWith("export const fees = { wire: [1, 'a '], of: x => x };")).hash);
   await assert.rejects(
     MACHINE_RUNTIME.load(one.text.replace(/typed runtime \d+/, 'typed runtime 0'), async () => {}),
     /version 0 of the typed runtime/,

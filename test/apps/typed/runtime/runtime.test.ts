@@ -247,15 +247,3 @@ test('migrations run in order, and code that cannot take the state says why', ()
   assert.throws(() => next({ version: 2, migrations: { 2: () => {} } }), /must return the state/);
   assert.throws(() => next({ version: 2, migrations: { 2: () => ({ at: Date.now() }) } }), /Date\.now.*runtime\.test/);
 });
-
-test('new code does not fit a state that lacks one of its fields', () => {
-  const machine = (fields: object) => defineMachine({ name: 'm', state, commands: () => ({}), ...fields });
-  const old = new Running(machine({}));
-  const deploy = (fields: object) => new Running(machine(fields), old).machine.read(Uint8Array.of(TYPED_QUERY.fit));
-  const grown = () => ({ count: 0, fees: 0 });
-  assert.throws(() => deploy({ state: grown }), /lacks fees.*`version: 2`$/);
-  assert.throws(() => deploy({ state: grown, version: 2, migrations: { 2: state } }), /lacks fees.*migrations\.2/);
-  deploy({ state: grown, version: 2, migrations: { 2: grown } });
-  deploy({ state: () => ({ count: 0, winner: undefined }) });
-  deploy({ state: () => ({}) });
-});
