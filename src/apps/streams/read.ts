@@ -86,7 +86,9 @@ export class Reader {
     ]);
     if (typeof stream === 'string') throw absent(stream);
     const page: Page = found ?? { ...stream, records: [], end: stream.nextIndex };
-    if (page.id !== stream.id) return await this.#first(exchange, request); // created or deleted between the questions
+    // Between the questions, it may have been created or deleted, or have got its type with its first record.
+    if (page.id !== stream.id || (stream.nextIndex === 1 && page.nextIndex > 1))
+      return await this.#first(exchange, request);
     if (!(await this.#store.renew(log, stream, exchange))) throw absent('missing');
     if (typeof from !== 'string') checkPosition(stream, page, from);
     return [stream, new Chunk(stream, page, live === 'sse' ? LIVE_CHUNK_BYTES : undefined)];
@@ -145,7 +147,7 @@ export class Reader {
     } finally {
       cancel();
     }
-    exchange.respond(...headOf(exchange, request, stream, chunk), chunk.body);
+    exchange.respond(...headOf(exchange, request, chunk.stream, chunk), chunk.body);
   }
 
   async #sendEvents(exchange: Exchange, request: ReadRequest, reader: LiveReader, stream: Description, first: Chunk) {
@@ -164,6 +166,8 @@ export class Reader {
         if (chunk.isLast) break;
         if (!isFlowing) await drained(exchange, reader);
         chunk = await this.#next(request.log, stream, chunk, reader);
+        // The head has named the encoding, so the reader must connect again.
+        if (chunk?.isEmpty === false && chunk.stream.contentType !== stream.contentType) break;
         // A comment keeps a quiet connection open through proxies, and finds out if the reader is gone.
         bytes = chunk === null || (chunk.isEmpty && !chunk.isLast) ? ':\n\n' : chunk.events(0);
       }
@@ -341,7 +345,9 @@ class Feeds {
       this.#store.renew(log, stream, waiter),
     ]);
     checkSequel(stream, page, last.end);
-    return new Chunk(stream, page, LIVE_CHUNK_BYTES);
+    // A log that was not created as a stream gets its type with its first event or dead letter.
+    const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
+    return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }
 }
 
@@ -382,7 +388,7 @@ export class Chunk implements Span {
   /** Its records, and all that followed them when it was read. */
   readonly toTail: Span;
   readonly body: Buffer;
-  readonly #stream: Description;
+  readonly stream: Description;
   #events: Buffer | null = null;
 
   /** Takes the records of `page` up to the one that reaches `enoughBytes`. */
@@ -394,7 +400,7 @@ export class Chunk implements Span {
       bytes += record.bytes.length;
       if (bytes >= enoughBytes) break;
     }
-    this.#stream = stream;
+    this.stream = stream;
     this.start = page.end - page.records.length;
     this.end = this.start + records.length;
     this.isUpToDate = this.end === page.nextIndex;
@@ -410,7 +416,7 @@ export class Chunk implements Span {
 
   /** Its part of a body with the records from `start` up to `end`. The length does not depend on `end`. */
   asPartOf(start: number, end: number): Uint8Array {
-    if (mediaTypeOf(this.#stream.contentType) !== JSON_TYPE) return this.body;
+    if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
     // All parts together are one array.
     const part = this.body.subarray(this.start === start ? 0 : 1);
     return this.end === end ? part : Buffer.from(part).fill(',', part.length - 1);
@@ -424,7 +430,7 @@ export class Chunk implements Span {
   }
 
   #encode(echoedCursor: number): Buffer {
-    const offset = offsetIn(this.#stream, this.end);
+    const offset = offsetIn(this.stream, this.end);
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(this.isLast ? { streamClosed: true } : { streamCursor: String(nextCursor(echoedCursor)) }),
@@ -433,7 +439,7 @@ export class Chunk implements Span {
     // A browser's EventSource sends the last `id` back when it reconnects.
     if (this.isEmpty) return Buffer.from(`event: control\ndata:${control}\nid:${offset}\n\n`, 'latin1');
     const [head, foot] = ['event: data\ndata:', `\nid:${offset}\n\nevent: control\ndata:${control}\n\n`];
-    if (!isText(this.#stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
+    if (!isText(this.stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
     const events = Buffer.allocUnsafe(head.length + copyLines(this.body, null) + foot.length);
     events.write(head);
     events.write(foot, head.length + copyLines(this.body, events.subarray(head.length)));

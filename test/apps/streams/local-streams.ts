@@ -3,6 +3,7 @@ import type { TestContext } from 'node:test';
 import type { Handler } from '../../../src/apps/streams/http/exchange.ts';
 import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';
 import { StreamsHandler } from '../../../src/apps/streams/server.ts';
+import type { StateMachineFactory } from '../../../src/machine.ts';
 import { LocalLogs } from '../logs/local-logs.ts';
 import { openHttp } from './http/ports.ts';
 
@@ -16,8 +17,12 @@ export const producer = (epoch: number, sequence: number, id = 'p') => ({
   'producer-seq': String(sequence),
 });
 
-export async function localStreams(context: TestContext, options: Partial<HttpPortOptions> = {}) {
-  const local = new LocalLogs();
+export async function localStreams(
+  context: TestContext,
+  options: Partial<HttpPortOptions> = {},
+  machine?: StateMachineFactory,
+) {
+  const local = new LocalLogs(machine);
   local.now = Date.now();
   const handler: Handler = new StreamsHandler(local.service);
   const port = await openHttp(

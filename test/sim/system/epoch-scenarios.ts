@@ -98,7 +98,7 @@ async function recoverFrom(scene: Scene, user: User, survivor: Scribe): Promise<
   return await startUser(scene);
 }
 
-async function rebuildFromSnapshot(scene: Scene): Promise<void> {
+export async function rebuildFromSnapshot(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   demand(await world.until(30_000, () => snapshot(scene)), PROGRESS, () => 'no snapshot');
   for (const worker of cluster.workers) cluster.kill(worker);

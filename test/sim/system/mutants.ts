@@ -6,6 +6,7 @@ import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import type { ScenarioName } from './scenarios.ts';
+import { TIMER_MUTANTS } from './timer-scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 
 export interface SystemMutant {
@@ -28,6 +29,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
   ...EPOCH_MUTANTS,
+  ...TIMER_MUTANTS,
   ...RESTART_MUTANTS,
   ...CLOCK_MUTANTS,
   {

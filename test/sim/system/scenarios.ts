@@ -43,6 +43,7 @@ import {
   snapshot,
   writeWithinBounds,
 } from './stage.ts';
+import { failingTimers } from './timer-scenarios.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
@@ -493,6 +494,7 @@ export const SCENARIOS = {
   restore,
   epochs,
   heldRestore,
+  failingTimers,
   members,
   zoneLoss,
   spares,
