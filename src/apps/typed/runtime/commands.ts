@@ -4,7 +4,6 @@ import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
-import { fingerprintOf } from './keys.ts';
 import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
@@ -77,12 +76,12 @@ export class Commands {
     this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
 
-  #call({ name, key, input }: Call, entry: Entry): CallOutcome {
+  #call(call: Call, entry: Entry): CallOutcome {
+    const { name, key, input } = call;
     if (key === '') return this.#attempt(name, input, entry);
     const { keys } = this.#parts;
     keys.forgetExpired(entry.timestampMillis);
-    const fingerprint = fingerprintOf(name, input);
-    const earlier = keys.recall(key, fingerprint);
+    const earlier = keys.recall(call);
     if (earlier === 'other')
       return outcomeOf(
         OUTCOME.keyReused,
@@ -94,7 +93,7 @@ export class Commands {
     const outcome = this.#attempt(name, input, entry);
     // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with mended code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
-      keys.remember(key, fingerprint, outcome, entry.timestampMillis);
+      keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
   }
 

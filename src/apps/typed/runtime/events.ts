@@ -25,7 +25,7 @@ export class Events {
   readonly #schemas: EventSchemas | null;
   /** No part of the state: why a declared log should not have been taken over. */
   #conflict: string | null = null;
-  readonly #pending = new Map<string, Pending>();
+  #pending = new Map<string, Pending>();
   #bytes = 0;
   #count = 0;
 
@@ -94,7 +94,7 @@ export class Events {
 
   discard(): void {
     if (this.#count === 0) return;
-    this.#pending.clear();
+    this.#pending = new Map(); // `clear` would allocate in the old generation
     this.#bytes = 0;
     this.#count = 0;
   }
@@ -136,7 +136,20 @@ function checked(log: string, schema: EventSchemas[string], event: unknown): unk
   throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
 }
 
+/** Whether JSON surely holds all of it. Asking first is several times faster than `JSON.stringify` with a replacer. */
+function isPlainJson(value: unknown, depthLeft: number): boolean {
+  if (typeof value !== 'object')
+    return typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  if (value === null) return true;
+  if (depthLeft === 0 || 'toJSON' in value) return false;
+  if (Array.isArray(value)) return value.every((item) => isPlainJson(item, depthLeft - 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const key in value) if (!isPlainJson((value as Record<string, unknown>)[key], depthLeft - 1)) return false;
+  return true;
+}
+
 function jsonOf(event: unknown): string {
+  if (isPlainJson(event, 8)) return JSON.stringify(event);
   const json: string | undefined = JSON.stringify(event, withoutLoss);
   if (json === undefined) throw new TypeError('emit: the event is undefined');
   return json;

@@ -33,7 +33,7 @@ export class TimerTable {
    * What the running command has set, or cancelled (null), by id or else by sequence. Only `commit` touches the queue, which
    * a stack that overflows within the command could leave half sorted.
    */
-  readonly #changes = new Map<string | number, QueuedTimer | null>();
+  #changes = new Map<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
   /** No timer fires unless `hasRoom`, which must depend on the state alone. */
@@ -84,7 +84,7 @@ export class TimerTable {
   }
 
   rollBack(): void {
-    this.#changes.clear();
+    this.#changes = new Map(); // `clear` would allocate in the old generation
     this.#setByCommand = 0;
   }
 

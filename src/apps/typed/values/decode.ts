@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { keepShape } from '../../../service.ts';
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,
@@ -9,6 +10,7 @@ import {
   TAG,
 } from './format.ts';
 import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
+import { nameAt, SHORT_TEXT, shortAsciiAt } from './text.ts';
 
 const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
 const FLOAT = new DataView(new ArrayBuffer(8));
@@ -58,7 +60,8 @@ export class ValueReader {
   #object(object: Record<string, unknown>, count: number, depth: number): object {
     let lastIndex = -1;
     for (let done = 0; done < count; done++) {
-      const key = this.#primitive(this.#tag());
+      const tag = this.#tag();
+      const key = tag === TAG.utf8 ? this.#utf8(true) : this.#primitive(tag);
       if (typeof key !== 'string') throw malformed('a key that is no string');
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
@@ -111,7 +114,7 @@ export class ValueReader {
         return value;
       }
       case TAG.utf8:
-        return this.#utf8();
+        return this.#utf8(false);
       case TAG.utf16: {
         const bytes = this.#sized();
         const text = bytes.toString('utf16le');
@@ -130,17 +133,13 @@ export class ValueReader {
     }
   }
 
-  #utf8(): string {
+  #utf8(isName: boolean): string {
     const start = this.#at;
     const length = this.#byte();
-    // For a short ASCII text, this loop is faster than a call into Node.js.
-    if (length <= 12) {
-      let text = '';
-      for (let code = 0; text.length < length; text += String.fromCharCode(code)) {
-        code = this.#byte();
-        if (code > 127) break;
-      }
-      if (text.length === length) return text;
+    if (length <= SHORT_TEXT && length <= this.#bytes.length - this.#at) {
+      const text = isName ? nameAt(this.#bytes, this.#at, length) : shortAsciiAt(this.#bytes, this.#at, length);
+      this.#at += length;
+      if (text !== undefined) return text;
     }
     this.#at = start;
     const bytes = this.#sized();
@@ -180,6 +179,7 @@ export class ValueReader {
   }
 
   #tag(): number {
+    if (this.#at < this.#bytes.length) return this.#bytes[this.#at++]!;
     this.#hasMore();
     return this.#byte();
   }
@@ -199,6 +199,8 @@ export class ValueReader {
     return true;
   }
 }
+
+keepShape(new ValueReader(new Uint8Array(0), 0));
 
 /** The value that `encodeValue` was given, as new native objects. For any other bytes it throws `MalformedValue`. */
 export function decodeValue(bytes: Uint8Array): unknown {

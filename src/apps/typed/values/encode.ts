@@ -9,10 +9,9 @@ import {
 } from './format.ts';
 import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
 import { Container, Leaf } from './nodes.ts';
+import { SHORT_TEXT } from './text.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
-/** Up to this length, a loop copies ASCII faster than a call into Node.js does, and the length takes one byte. */
-const SHORT_TEXT = 64;
 const NAN = Buffer.from('000000000000f87f', 'hex');
 
 /** Writes the parts of the value format into a buffer that grows. */

@@ -26,7 +26,18 @@ function mix(word: number): void {
 function mixText(type: number, text: string): void {
   mix(type);
   mix(text.length);
-  for (let at = 0; at < text.length; at++) mix(text.charCodeAt(at));
+  // This is `mix` for each character, with the halves in registers.
+  let upper = high | 0;
+  let lower = low | 0;
+  for (let at = 0; at < text.length; at++) {
+    upper = Math.imul(upper ^ text.charCodeAt(at), 0x85ebca6b);
+    upper ^= upper >>> 15;
+    lower = Math.imul((lower + upper) | 0, 0xc2b2ae35);
+    lower ^= lower >>> 13;
+    upper = (upper + lower) | 0;
+  }
+  high = upper;
+  low = lower;
 }
 
 function mixValue(value: Primitive | Hashed): void {

@@ -25,3 +25,35 @@ export function utf8Length(text: string): number {
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 127) return Buffer.byteLength(text);
   return text.length;
 }
+
+/** There must be room for it. Returns where it ends. */
+export function writeUtf8(text: string, target: Buffer, start: number): number {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 127) return start + target.write(text, start);
+    target[start + at] = code;
+  }
+  return start + text.length;
+}
+
+/** There must be room for them. Returns where they end. */
+export function copyBytes(bytes: Uint8Array, target: Uint8Array, start: number): number {
+  target.set(bytes, start);
+  return start + bytes.length;
+}
+
+const recentNames = Array.from({ length: 1024 }, () => '');
+
+/** Like `shortAsciiAt`, for the names of properties. They recur, and V8 must look up each new string that is used as one. */
+export function nameAt(bytes: Uint8Array, start: number, length: number): string | undefined {
+  let hash = 0;
+  for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;
+  const slot = hash & (recentNames.length - 1);
+  const recent = recentNames[slot]!;
+  let same = 0;
+  while (same < length && same < recent.length && recent.charCodeAt(same) === bytes[start + same]) same++;
+  if (same === length && same === recent.length) return recent;
+  const name = shortAsciiAt(bytes, start, length);
+  if (name !== undefined) recentNames[slot] = name;
+  return name;
+}

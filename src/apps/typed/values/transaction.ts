@@ -1,3 +1,4 @@
+import { keepShape } from '../../../service.ts';
 import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
@@ -83,3 +84,7 @@ export class Transaction implements Scope {
     return draft;
   }
 }
+
+const example = new Transaction(false);
+for (const container of [{}, [], new Map()]) example.lend(copy(container, 0));
+keepShape(example);
