@@ -82,7 +82,7 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
       '0200000000000000000000000000000002000000630001020000006900010000000700',
     ],
   );
-  assert.equal(table.digest(), '31541ff7');
+  assert.equal(table.digest(), '2867c722');
 });
 
 test('an entry fires a bounded number, and none that it has set itself', () => {

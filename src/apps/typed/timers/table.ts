@@ -1,7 +1,7 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
 import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
-import { type QueuedTimer, type Timer, TimerQueue } from './queue.ts';
+import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerFigures } from './status.ts';
 
 /** All that an entry fires shares the time limit of one command. */
@@ -59,7 +59,10 @@ export class TimerTable {
     if (id !== undefined) this.cancel(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
     const sequence = this.#set + this.#setByCommand++;
-    this.#changes.set(id ?? sequence, queued({ id: id ?? null, dueMillis, sequence, command, input, failure: null }));
+    this.#changes.set(
+      id ?? sequence,
+      new QueuedTimer({ id: id ?? null, dueMillis, sequence, command, input, failure: null }),
+    );
   }
 
   /** Returns whether such a timer was pending. */
@@ -121,7 +124,7 @@ export class TimerTable {
     const attempts = (timer.failure?.attempts ?? 0) + 1;
     const failure = { attempts, isGivenUp: attempts >= maxAttempts, error: why.slice(0, MAX_MESSAGE_LENGTH) };
     const pauseMillis = failure.isGivenUp ? 0 : FIRST_PAUSE_MILLIS << (attempts - 1);
-    this.#add(queued({ ...timer, dueMillis: nowMillis + pauseMillis, failure }));
+    this.#add(new QueuedTimer(timer, nowMillis + pauseMillis, failure));
     this.#failed++;
     this.#lastFailure = `${timer.command}: ${failure.error}`;
   }
@@ -132,7 +135,7 @@ export class TimerTable {
     for (const timer of found) {
       this.#remove(timer);
       if (dueMillis === null) continue;
-      this.#add(queued({ ...timer, dueMillis, failure: { ...timer.failure!, isGivenUp: false } }));
+      this.#add(new QueuedTimer(timer, dueMillis, { ...timer.failure!, isGivenUp: false }));
     }
     return found.length;
   }
@@ -207,7 +210,8 @@ export class TimerTable {
     const { set, failed, count, suspects, lastFailure } = HEAD.decode(next());
     [this.#set, this.#failed, this.#suspects, this.#lastFailure] = [set, failed, suspects, lastFailure];
     for (let left = count; left > 0; )
-      for (const reader = new ByteReader(next()); !reader.isAtEnd; left--) this.#add(queued(TIMER.read(reader)));
+      for (const reader = new ByteReader(next()); !reader.isAtEnd; left--)
+        this.#add(new QueuedTimer(TIMER.read(reader)));
   }
 
   #add(timer: QueuedTimer): void {
@@ -227,29 +231,20 @@ export class TimerTable {
 
 const isGivenUp = ({ failure }: Timer): boolean => failure?.isGivenUp === true;
 
-/** Copies the input, which may be a view of a large or reused buffer. */
-const queued = ({ id, dueMillis, sequence, command, input, failure }: Timer): QueuedTimer => ({
-  id,
-  dueMillis,
-  sequence,
-  command,
-  input: new Uint8Array(input),
-  failure,
-  position: 0,
-});
-
 /** A step of FNV-1a, with the high bits folded back in because hashes are added up. */
 function mix(hash: number, value: number): number {
   const product = Math.imul(hash ^ value, 0x0100_0193);
   return product ^ (product >>> 15);
 }
 
-function hashOf({ id, dueMillis, sequence, command, input, failure }: Timer): number {
-  let hash = mix(mix(mix(0x811c_9dc5, dueMillis), dueMillis / 2 ** 32), sequence);
-  for (const text of [command, id ?? '']) {
-    hash = mix(hash, text.length);
-    for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
-  }
-  for (const byte of input) hash = mix(hash, byte);
+function mixText(before: number, text: string): number {
+  let hash = mix(before, text.length);
+  for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
+  return hash;
+}
+
+function hashOf({ id, dueMillis, sequence, command, inputText, failure }: QueuedTimer): number {
+  const ofNumbers = mix(mix(mix(0x811c_9dc5, dueMillis), dueMillis / 2 ** 32), sequence);
+  const hash = mixText(mixText(mixText(ofNumbers, command), id ?? ''), inputText);
   return failure === null ? hash : mix(mix(hash, failure.attempts), Number(failure.isGivenUp));
 }

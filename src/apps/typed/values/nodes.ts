@@ -92,19 +92,15 @@ export class List extends Container {
   }
 }
 
-export class Entry {
+/** No class: V8 learns that the objects of a literal live long, and then makes them where it need not move them. */
+export interface Entry {
   readonly key: Primitive;
   value: unknown;
-  previous: Entry | undefined = undefined;
-  next: Entry | undefined = undefined;
-  linked = false;
+  previous: Entry | undefined;
+  next: Entry | undefined;
+  linked: boolean;
   /** True while the running transaction has taken its term out of the table's hash. */
-  open = false;
-
-  constructor(key: Primitive, value: unknown) {
-    this.key = key;
-    this.value = value;
-  }
+  open: boolean;
 }
 
 /** Up to this size, a table is searched entry by entry, which saves most objects the memory of an index. */
@@ -147,7 +143,7 @@ export class Table extends Container {
 
   /** A new entry for `link`, which leaves the term of its value to the caller. */
   entryFor(key: Primitive, value: unknown): Entry {
-    const entry = new Entry(key, value);
+    const entry: Entry = { key, value, previous: undefined, next: undefined, linked: false, open: false };
     if (this.#isOrdered(entry)) entry.previous = this.#last;
     else entry.next = this.first;
     return entry;

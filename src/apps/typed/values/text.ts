@@ -20,6 +20,9 @@ export function shortAsciiAt(bytes: Uint8Array, start: number, length: number): 
 export const utf8At = (bytes: Uint8Array, start: number, length: number): string =>
   shortAsciiAt(bytes, start, length) ?? Buffer.from(bytes.buffer, bytes.byteOffset + start, length).toString();
 
+export const latin1Of = (bytes: Uint8Array): string =>
+  shortAsciiAt(bytes, 0, bytes.length) ?? Buffer.from(bytes).toString('latin1');
+
 export function utf8Length(text: string): number {
   if (text.length > SHORT_TEXT) return Buffer.byteLength(text);
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 127) return Buffer.byteLength(text);

@@ -205,6 +205,32 @@ test('a key gives its first outcome until its time is over, also after a snapsho
   assert.equal(running.call('deposit', { account: 'a', amount: 2 }, 'key')[0], 'returned');
 });
 
+test('keys with inputs of every length are recalled after a snapshot, and forgotten in their order', () => {
+  const machine = defineMachine({
+    name: 'm',
+    state: () => ({ count: 0 }),
+    idempotency: { keepMillis: 1000 },
+    commands: (command) => ({ count: command(z.unknown(), (all) => all.count++) }),
+  });
+  const texts = Array.from({ length: 600 }, (_, length) => 'x'.repeat(length));
+  const keyOf = ({ length }: string) => `${length}${(length % 2 === 0 ? 'é' : 'e').repeat(length % 120)}`;
+  const first = new Running(machine);
+  for (const text of texts) {
+    first.call('count', { text, more: 1 }, keyOf(text));
+    first.nowMillis++;
+  }
+  const restored = new Running(machine, first);
+  for (const running of [first, restored]) {
+    running.nowMillis += 500;
+    for (const text of texts) {
+      const repeated = running.call('count', { more: 1, absent: undefined, text }, keyOf(text));
+      assert.deepEqual(repeated, ['returned', text.length < 100 ? 600 + text.length : text.length]);
+      assert.equal(running.call('count', { text, more: 2 }, keyOf(text))[0], 'keyReused');
+    }
+  }
+  assert.equal(restored.machine.digest?.(), first.machine.digest?.());
+});
+
 test('calls beyond the bounds of an entry or of unpacked events are not executed', () => {
   const statuses = (running: Running, count: number): number[] => {
     const calls = Array.from({ length: count }, () => ({ name: 'run', key: '', input: encodeValue(undefined) }));
