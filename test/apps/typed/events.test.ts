@@ -39,6 +39,8 @@ test('an event that does not match its declaration fails its command, with the l
   const failures = { wrongField: 'events.ledger: cents', wrongLog: 'no log leger', wrongKind: 'no Uint8Array' };
   for (const [name, why] of Object.entries(failures))
     assert.match(running.call(name).join(), new RegExp(`^failed,.*${why}.*\\(events\\.test\\.[jt]s:\\d+\\)`));
+  for (const event of [[undefined], { at: new Date(Number.NaN) }])
+    assert.match(new Running(declaring({ ledger: z.unknown() })).call('pay', event).join(), /JSON cannot hold/);
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(machineClient(running.service).logs));
   for (const name of methods) assert.throws(() => declaring({ [name]: 'bytes' }), /is taken/);
   assert.throws(() => declaring({ ledger: {} as never }), /must be a Standard Schema/);
@@ -69,7 +71,9 @@ test('a declared log is there before its first event, is written by nobody else,
   await group.receive();
   for await (const { value } of group.deadLetters()) seen.push(value);
   seen.push(JSON.parse((await ask('GET', 'dead')).text)[0].json);
-  assert.deepEqual(seen, Array(5).fill(PAID));
+  const stop = new AbortController();
+  await logs.ledger.work('audit', (event) => stop.abort(seen.push(event)), { signal: stop.signal });
+  assert.deepEqual(seen, Array(6).fill(PAID));
 });
 
 test('no reader gets the first event of an undeclared log in the type that the empty log had', async (context) => {

@@ -19,9 +19,11 @@ import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { type Decoder, type RecordOf, withValue } from './decoder.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
+import type { Message } from './message.ts';
 import type { FetchPage, PageFetcher } from './page-fetcher.ts';
 import { MAX_LIMIT, Position, recordIdOf } from './position.ts';
 import type { Sender } from './sender.ts';
+import type { WorkOptions } from './work.ts';
 
 /** Options of every call that changes a log. */
 export interface FenceOptions {
@@ -236,6 +238,21 @@ export class NamedLog<Value = Uint8Array> {
    */
   group(name: string, options: GroupOptions = {}): ConsumerGroup<Value> {
     return new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
+  }
+
+  /**
+   * Short for `group(name).work(…)`, with a handler that gets the record's value first. The group keeps the settings that it has;
+   * a new one tries a record until it succeeds.
+   * @example await orders.work('mail', async (value, { index }) => console.log(index, value), { signal });
+   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
+   */
+  async work(
+    group: string,
+    handler: (value: Value, message: Message<Value>) => unknown,
+    options: WorkOptions<Value> = {},
+  ): Promise<void> {
+    checkArgument('handler', handler, rules.FUNCTION);
+    await this.group(group).work((message) => handler(message.value, message), options);
   }
 
   /**

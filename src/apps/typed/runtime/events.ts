@@ -156,8 +156,10 @@ function jsonOf(event: unknown): string {
 }
 
 /** `JSON.stringify` would write a Map as `{}` and NaN as `null`. */
-function withoutLoss(key: string, value: unknown): unknown {
-  const kind = lostKindOf(value);
+function withoutLoss(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  let kind = lostKindOf(value);
+  if (value === undefined && Array.isArray(this)) kind = 'undefined in an array';
+  if (value === null && this[key] instanceof Date) kind = 'an invalid Date';
   if (kind === null) return value;
   throw new TypeError(`emit: JSON cannot hold ${kind}${key === '' ? '' : ` (at "${key}")`}; convert it, or emit bytes`);
 }
