@@ -7,7 +7,7 @@ import { isJson } from '../../logs/format/json.ts';
 import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';
 import type { EventSchemas } from '../format/definition.ts';
-import { isAbandoned, issuesOf, wordsOf } from './outcomes.ts';
+import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
 
 const MAX_BYTES_PER_COMMAND = 4 * MAX_ENTRY_BYTES;
 const MAX_EVENTS_PER_COMMAND = 65_536;
@@ -130,8 +130,7 @@ function checked(log: string, schema: EventSchemas[string], event: unknown): unk
     if (areBytes(event)) return event;
     throw new TypeError(`emit: the log ${log} is declared as 'bytes', and this event is no Uint8Array`);
   }
-  const result = schema['~standard'].validate(event);
-  if (isAbandoned(result)) throw new Error(`emit: the schema of events.${log} is async, or has thrown`);
+  const result = verdictOf(schema, `events.${log}`, event);
   if (result.issues === undefined) return result.value;
   throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
 }
@@ -160,6 +159,7 @@ function withoutLoss(this: Record<string, unknown>, key: string, value: unknown)
   let kind = lostKindOf(value);
   if (value === undefined && Array.isArray(this)) kind = 'undefined in an array';
   if (value === null && this[key] instanceof Date) kind = 'an invalid Date';
+  if (typeof value === 'object' && Buffer.isBuffer(this[key])) kind = 'a value of type Buffer';
   if (kind === null) return value;
   throw new TypeError(`emit: JSON cannot hold ${kind}${key === '' ? '' : ` (at "${key}")`}; convert it, or emit bytes`);
 }

@@ -17,8 +17,8 @@ import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
 import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
-import { decodeValue, encodeValue } from '../values/index.ts';
-import { guardAmbient, replace, within } from './ambient.ts';
+import { decodeValue } from '../values/index.ts';
+import { guardAmbient, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
@@ -39,7 +39,6 @@ export class TypedMachine implements StateMachine {
 
   constructor(definition: CheckedDefinition) {
     guardAmbient();
-    allowCloningDrafts();
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);
@@ -147,20 +146,4 @@ function ofLogs<Result>(what: string, run: () => Result): Result {
   } catch (error) {
     throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
   }
-}
-
-let isInstalled = false;
-
-/** The native `structuredClone` refuses proxies. Inside a machine, it is to copy parts of the state like any other data. */
-function allowCloningDrafts(): void {
-  if (isInstalled) return;
-  isInstalled = true;
-  replace(globalThis, 'structuredClone', (self, given, original) => {
-    try {
-      return original.apply(self, given);
-    } catch (error) {
-      if ((error as Error | undefined)?.name !== 'DataCloneError') throw error;
-      return decodeValue(encodeValue(given[0], 'structuredClone: value'));
-    }
-  });
 }

@@ -2,7 +2,7 @@
 import type { CheckedDefinition } from '../format/definition.ts';
 import { Store } from '../values/index.ts';
 import { kindOf } from '../values/kinds.ts';
-import { within } from './ambient.ts';
+import { timeless } from './ambient.ts';
 import { Census } from './census.ts';
 import { describeThrown, isAbandoned } from './outcomes.ts';
 
@@ -73,8 +73,10 @@ function migrate(old: Inherited, { version, migrations }: CheckedDefinition, def
     const migration = migrations[to];
     if (migration === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     // A result may hold one object in two places. The next migration finds two, as it would in a deploy of its own.
-    const given = to === from + 1 ? state : store.copy();
-    ({ state, store } = made(`the migration to version ${to}`, () => migration(given as never)));
+    const unused = to === from + 1 ? [state] : [];
+    ({ state, store } = made(`the migration to version ${to}`, () =>
+      migration((unused.pop() ?? store.copy()) as never),
+    ));
   }
   const slip =
     findOtherKind(state, defaults, 'state') ??
@@ -111,13 +113,17 @@ function findOtherField(state: Fields, defaults: Fields, old: Store): string | n
   return stray === undefined ? null : `the state has a new field ${stray}; correct its name, or add it to \`state()\``;
 }
 
+/** `make` may be called twice. */
 function made(what: string, make: () => unknown): { state: Fields; store: Store } {
-  try {
-    const state = within(what, make);
+  const run = () => {
+    const state = make();
     if (isAbandoned(state)) throw new TypeError('it has returned a promise; a state machine cannot wait');
     if (typeof state !== 'object' || state === null)
       throw new TypeError('it must return the state, which is an object');
     return { state: state as Fields, store: new Store<unknown>(state) };
+  };
+  try {
+    return timeless(what, run, { isSame: (one, other) => one.store.digest() === other.store.digest(), isLogged: true });
   } catch (cause) {
     throw new Error(`${what} has failed: ${describeThrown(cause)}`, { cause });
   }

@@ -3,7 +3,7 @@ import { MAX_RESULT_BYTES } from '../../../service.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';
-import { refusalCount } from './ambient.ts';
+import { refusalCount, timeless } from './ambient.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
@@ -11,7 +11,21 @@ import type { Parts } from './parts.ts';
 /** Leaves space for what is put around an answer. */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
-export function answerQuery({ queries }: CheckedDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
+const ANSWERS = {
+  isSame: (one: CallOutcome, other: CallOutcome) =>
+    one.status === other.status && Buffer.compare(one.value, other.value) === 0,
+  isLogged: false,
+};
+
+export function answerQuery(definition: CheckedDefinition, parts: Parts, call: Call): CallOutcome {
+  try {
+    return timeless('a query', () => runQuery(definition, parts, call), ANSWERS);
+  } catch (error) {
+    return outcomeOfThrown(error, call.name, MAX_ANSWER_BYTES);
+  }
+}
+
+function runQuery({ queries }: CheckedDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
   const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES);
   try {
     const handler = queries[name];

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { test } from 'node:test';
+import { DateTime } from 'luxon';
 import * as valibot from 'valibot';
 import { z } from 'zod';
 import { OPERATION } from '../../../../src/apps/logs/format/operations.ts';
@@ -110,6 +111,7 @@ test('a command that fails in any way changes no state, timer or log', () => {
     [({ after }) => after(1, 'tock'), /no timer or command tock/, HERE],
     [({ after }) => after(1, 'tick', 'one'), /input of tick is invalid/, HERE],
     [({ emit }) => emit('no spaces', 1), /name of a log/, HERE],
+    [({ emit }) => emit('other', { file: Buffer.of(1) }), /cannot hold a value of type Buffer/, HERE],
     [({ emit }) => emit('other', { seats: new Map() }), /cannot hold a value of type Map/, HERE],
     [({ emit }) => emit('other', new Uint8Array(2 ** 20 + 1)), /at most/, HERE],
     [({ emit }) => emit('locked', 1), /acquired by a writer/, HERE],
@@ -187,6 +189,25 @@ test('inputs are checked by a query and again when applied; what needs the clock
   assert.equal(new Running(bank).call('refund', { account: 'a', amount: 1 })[0], 'unknown');
 });
 
+test('a migration may parse dates with a library that reads the clock, but not keep what it has read', () => {
+  const base = { name: 'm', state, commands: () => ({}) };
+  const migratedBy = (date: () => DateTime): Running => {
+    const add = (old: { count: number }) => Object.assign(old, { count: old.count + date().year });
+    const next = defineMachine({
+      ...base,
+      version: 2,
+      migrations: { 2: add },
+      queries: (query) => ({ all: query((all) => all) }),
+    });
+    return new Running(next, new Running(defineMachine(base)));
+  };
+  assert.deepEqual(migratedBy(() => DateTime.fromISO('2030-01-31')).query('all')[1], { count: 2030 });
+  assert.throws(
+    () => migratedBy(() => DateTime.now()),
+    /present time, which a library reads \(runtime\.test.*migration/,
+  );
+});
+
 test('a key gives its first outcome until its time is over, also after a snapshot and when keys are many', () => {
   const first = new Running(bank);
   const outcome = first.call('deposit', { account: 'a', amount: 1 }, 'key');
@@ -196,7 +217,7 @@ test('a key gives its first outcome until its time is over, also after a snapsho
   running.nowMillis += 6000;
   const others = [1, 2, 3, 4, 5].map((key) => running.call('deposit', { account: 'b', amount: 1 }, `${key}`)[0]);
   assert.deepEqual(others, ['returned', 'returned', 'returned', 'returned', 'overloaded']);
-  assert.deepEqual(running.call('deposit', { amount: 1, account: 'a' }, 'key'), outcome);
+  assert.deepEqual(running.call('deposit', { __proto__: null, amount: 1, account: 'a' }, 'key'), outcome);
   assert.deepEqual(running.call('withdraw', { account: 'a', amount: 1 }, 'refused'), refusal);
   assert.equal(running.call('deposit', { account: 'a', amount: 2 }, 'key')[0], 'keyReused');
   assert.equal(running.call('reserve', { account: 'a', amount: 1 }, 'key')[0], 'keyReused');

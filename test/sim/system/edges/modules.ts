@@ -63,10 +63,11 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/ambient.js': () => ({
       guardAmbient() {},
-      replace() {},
+      timeless: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
-      framesOf: () => [],
+      refusalSince: () => null,
+      placeOf() {},
     }),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
