@@ -52,6 +52,11 @@ export interface StateMachine {
    */
   digest?(): string;
   /**
+   * Returns what workers compare of a result; without it, they compare all of it. Only for results that quote the message of a
+   * built-in error, which versions of Node.js word differently. Of a thrown error, only the `code` is compared. It must not throw.
+   */
+  comparable?(result: Uint8Array, command: Uint8Array): Uint8Array;
+  /**
    * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks one
    * refuses to load it.
    */

@@ -173,11 +173,12 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): SnapshotOu
   }
 }
 
-function restore(machine: Runner, { run, index, source }: RestoreTask): void {
+function restore(machine: Runner, { run, index, source }: RestoreTask): number {
   crashLocation.begin(run, 0);
   machine.restore(index, metered(receiveBlocks(source)));
   meter?.sample();
   crashLocation.end();
+  return machine.nodeMajor;
 }
 
 function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {

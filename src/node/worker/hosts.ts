@@ -31,6 +31,7 @@ import {
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
+import { NODE_MAJOR, runsUserCode } from './replay/node-version.ts';
 import type { RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
@@ -67,7 +68,7 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   get naming(): Swap {
-    return namingCommand(this.machineName, this.code);
+    return { ...namingCommand(this.machineName, this.code), ...(runsUserCode(this) && { nodeMajor: NODE_MAJOR }) };
   }
 
   asThread(): MachineHost {
@@ -79,10 +80,9 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, driver, peers, followers, signal, troubles } = worker;
+    const { options, driver, peers, followers, signal, troubles, transferLeadership } = worker;
     const { log, workerId } = options;
     this.observer = services;
-    const transferLeadership = driver.transferLeadership.bind(driver);
     const memory = new MemoryWatch({ peers, log, troubles, host: this, followers, transferLeadership });
     const comparison = new StateComparison({
       peers,

@@ -4,6 +4,7 @@ import type { Patch } from '../mutants/patched-core.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
+import { REPLAY_MUTANTS } from './replay-mutants.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { TIMER_MUTANTS } from './timer-scenarios.ts';
@@ -28,6 +29,7 @@ const WRONG_ORIGIN = {
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
+  ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
   ...TIMER_MUTANTS,
   ...RESTART_MUTANTS,

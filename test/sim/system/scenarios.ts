@@ -14,6 +14,7 @@ import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scen
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
+import { divergedReplay, nodeUpgrade } from './replay-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
 import {
   foreignPacks,
@@ -478,6 +479,8 @@ export const SCENARIOS = {
   poison,
   lateSkip,
   missedSwap,
+  nodeUpgrade,
+  divergedReplay,
   reusedAddress,
   clocks,
   loneClock,

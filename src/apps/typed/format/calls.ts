@@ -128,6 +128,21 @@ export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
   return writer.written();
 }
 
+/** Leaves out the messages of errors and schemas, which may quote an error of Node.js. Copies nothing if there are none. */
+export function withoutMessages(answer: Uint8Array): Uint8Array {
+  const kept: Uint8Array[] = [];
+  let from = 0;
+  for (const reader = new ByteReader(answer); !reader.isAtEnd; ) {
+    const status = reader.u8();
+    const length = reader.u32();
+    const start = reader.skip(length);
+    if (status !== OUTCOME.failed && status !== OUTCOME.invalid) continue;
+    kept.push(answer.subarray(from, start - 4));
+    from = start + length;
+  }
+  return from === 0 ? answer : Buffer.concat([...kept, answer.subarray(from)]);
+}
+
 /** Throws BAD_FRAME unless there are `count` outcomes: another state machine may have taken the command. */
 export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[] {
   const reader = new ByteReader(answer);

@@ -12,6 +12,7 @@ import {
   FIRST_TYPED_KIND,
   TYPED_COMMAND,
   TYPED_QUERY,
+  withoutMessages,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
@@ -94,6 +95,10 @@ export class TypedMachine implements StateMachine {
   restore(pieces: Iterable<Uint8Array>): void {
     this.#parts.restore(pieces);
     this.#hasApplied = true;
+  }
+
+  comparable(result: Uint8Array, command: Uint8Array): Uint8Array {
+    return command[0] === TYPED_COMMAND.calls ? withoutMessages(result) : result;
   }
 
   digest(): string {

@@ -118,4 +118,8 @@ export function modulesFor(owner: Process): (name: string) => unknown {
 
 /** Runs the module of a state machine, which has one statement: its default export. */
 const evaluate = (text: string, thread: Process): unknown =>
-  new Function('process', text.replace('export default', 'return'))({ title: thread.name, exit: () => thread.kill() });
+  new Function('process', text.replace('export default', 'return'))({
+    title: thread.name,
+    version: String(thread.nodeMajor),
+    exit: () => thread.kill(),
+  });
