@@ -63,8 +63,6 @@ export interface Swap {
   readonly to: MachineCode;
   /** The state is not handed over: `to` builds it again from the log, for which it has given the same answers as `from`. */
   readonly replays?: true;
-  /** In the order that names a user's state machine: the major version of the leader's Node.js. */
-  readonly nodeMajor?: number;
 }
 
 /** What a leader logs so that whoever applies its entries again comes to its answers, or notices that it does not. */

@@ -83,7 +83,7 @@ export const UNREPEATABLE_STATE: TroubleKind = {
 
 export const DIVERGED_REPLAY: TroubleKind = {
   code: 'diverged-replay',
-  severity: 'warning',
+  severity: 'bad',
   costs: 'this worker serves nobody',
   remedy: 'see docs/operating/state-divergence.md',
 };

@@ -108,3 +108,14 @@ export function namingCommand(name: string, code?: MachineCode): Swap {
   const from = { file: plainName(name), hash: ANY_HASH };
   return { from, to: code ?? from };
 }
+
+/** A naming order replaces no module. In the place of that one's name, it says which version of Node.js answers first. */
+export const namedOn = (nodeMajor: number, { from, to }: Swap): Swap => ({
+  from: { ...from, file: `Node.js ${nodeMajor}` },
+  to,
+});
+
+export function nodeMajorIn({ from }: Swap): number | undefined {
+  const digits = from.hash === ANY_HASH ? /^Node\.js (\d{1,4})$/.exec(from.file)?.[1] : undefined;
+  return digits === undefined ? undefined : Number(digits);
+}

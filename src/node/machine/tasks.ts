@@ -3,7 +3,7 @@ import type { Batch, Configuration, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { Program } from './code.ts';
+import { nodeMajorIn, type Program } from './code.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
@@ -40,7 +40,7 @@ export const machineBatch = (
   skipped,
   opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
   restored,
-  nodeMajor: note?.kind === 'mark' ? note.nodeMajor : swap?.nodeMajor,
+  nodeMajor: note?.kind === 'mark' ? note.nodeMajor : swap && nodeMajorIn(swap),
   configuration,
 });
 

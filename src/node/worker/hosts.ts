@@ -10,7 +10,7 @@ import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
 import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
 import { encodeResults } from '../../wire/results.ts';
-import { hashOf, namingCommand, type Program, plainName } from '../machine/code.ts';
+import { hashOf, namedOn, namingCommand, type Program, plainName } from '../machine/code.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
@@ -68,7 +68,8 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   get naming(): Swap {
-    return { ...namingCommand(this.machineName, this.code), ...(runsUserCode(this) && { nodeMajor: NODE_MAJOR }) };
+    const naming = namingCommand(this.machineName, this.code);
+    return runsUserCode(this) ? namedOn(NODE_MAJOR, naming) : naming;
   }
 
   asThread(): MachineHost {

@@ -29,7 +29,7 @@ import {
 } from '../../core/types.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
-import { type Codec, flag, struct, trailing, u16, u64 } from '../codec.ts';
+import { type Codec, flag, struct, u64 } from '../codec.ts';
 import { CONFIGURATION } from '../configuration.ts';
 import { MACHINE_CODE, SET } from '../fields.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
@@ -197,7 +197,6 @@ const SWAP: Codec<Swap> = struct({
   from: MACHINE_CODE,
   to: MACHINE_CODE,
   replays: SET,
-  nodeMajor: trailing(u16, undefined),
 });
 
 /** Encodes the order to replace the state machine. Its only entry names both modules. */

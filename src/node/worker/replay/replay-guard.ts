@@ -2,11 +2,13 @@
  * Compares this worker's state with the checkpoints in the log, and stops it before one that differs (R33). It goes on from a
  * snapshot that covers that checkpoint, or when an operator has it skipped.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { DIVERGED_REPLAY } from '../../../base/troubles/kinds.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { nodeMajorIn } from '../../machine/code.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { askOtherVersionForSnapshot, NODE_MAJOR } from './node-version.ts';
@@ -67,7 +69,7 @@ export class ReplayGuard implements DriverObserver {
     const { driver } = this.#worker;
     for (const batch of batches) {
       const { kind, swap, note, firstIndex } = batch;
-      if (swap !== undefined && isNamingCommand(swap)) this.answeredBy = swap.nodeMajor ?? this.answeredBy;
+      if (swap !== undefined && isNamingCommand(swap)) this.answeredBy = nodeMajorIn(swap) ?? this.answeredBy;
       else if (kind === 'command' || kind === 'swap') this.#changed(batch);
       else if (note?.kind === 'mark') {
         this.answeredBy = note.nodeMajor;
