@@ -1,11 +1,10 @@
 /** The logs of a typed state machine's events, as its client sees them. */
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { LogService } from '../../../service.ts';
 import { asJson } from '../../logs/client/decoder.ts';
 import type { NamedLog } from '../../logs/client/named-log.ts';
 import { NamedLogs } from '../../logs/client/named-logs.ts';
 import { isTakenLogName } from '../format/calls.ts';
-import type { EventSchemas } from '../format/definition.ts';
+import type { EventSchemas, StoredEventOf } from '../format/definition.ts';
 
 /** A value after its way through JSON: a `Date` has become its text. */
 export type AsJson<Value> = Value extends string | number | boolean | null | undefined
@@ -21,9 +20,11 @@ export type EventLog<Event> = Omit<NamedLog<Event>, 'append' | 'appendBatch' | '
 
 /** The logs that are declared with a schema, by their names. */
 export type EventLogs<Events extends EventSchemas> = {
-  readonly [Name in keyof Events as Events[Name] extends StandardSchemaV1 ? Name : never]: EventLog<
-    AsJson<StandardSchemaV1.InferOutput<Extract<Events[Name], StandardSchemaV1>>>
-  >;
+  readonly [Name in keyof Events as Events[Name] extends 'bytes'
+    ? never
+    : string extends Name
+      ? never
+      : Name]: EventLog<AsJson<StoredEventOf<Events[Name]>>>;
 };
 
 /** The client knows the machine's type only, so every name that is not taken stands for a log of JSON. */

@@ -18,6 +18,8 @@ export type EventSchemas = Readonly<Record<string, StandardSchemaV1 | 'bytes'>>;
 
 /** What `emit` takes for a log that is declared so. */
 export type EventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : Uint8Array;
+/** What its schema makes of that. */
+export type StoredEventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : Uint8Array;
 
 /** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
 export interface CommandContext<Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {

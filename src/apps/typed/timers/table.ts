@@ -20,7 +20,7 @@ export class TimerTable {
   readonly #byId = new Map<string, QueuedTimer>();
   /** Those whose last attempt has failed, by their sequence. */
   readonly #unresolved = new Map<number, QueuedTimer>();
-  readonly #hasRoom: () => boolean;
+  readonly #mayFire: () => boolean;
   #set = 0;
   #failed = 0;
   /** So many of the next timers fire one to an entry, because an entry that fired several had to be skipped. */
@@ -36,9 +36,9 @@ export class TimerTable {
   #changes = new Map<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
-  /** No timer fires unless `hasRoom`, which must depend on the state alone. */
-  constructor(hasRoom = () => true) {
-    this.#hasRoom = hasRoom;
+  /** No timer fires unless `mayFire`, which must depend on the state alone. */
+  constructor(mayFire = () => true) {
+    this.#mayFire = mayFire;
   }
 
   get figures(): TimerFigures {
@@ -49,7 +49,7 @@ export class TimerTable {
   }
 
   get mustWait(): boolean {
-    return !this.#hasRoom();
+    return !this.#mayFire();
   }
 
   /** Replaces a pending timer with the same id. A delay below 0 counts as 0, so that `deadline - now` is always right. */
