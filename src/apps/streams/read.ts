@@ -114,7 +114,7 @@ export class Reader {
     } catch (error) {
       // The head has promised an offset, so the body must not look complete. The next request gets the status.
       exchange.abort();
-      refusalOf(error);
+      refusalOf(error); // rethrows what nobody has foreseen
     }
   }
 
@@ -135,6 +135,7 @@ export class Reader {
       ]);
       checkSequel(stream, page, chunk.end);
       chunk = new Chunk(stream, page);
+      if (chunk.isEmpty || chunk.end > end) throw new Error('a page has other records than were asked for');
     }
   }
 

@@ -18,7 +18,7 @@ test('calls, refusals and failures are counted for each command, outside the sta
   const service = commandsService();
   service.applied?.(structuredClone(machine.report?.().commands));
   const { tiles, tables } = service.status!()!;
-  assert.match(`${tiles?.[0]?.value} ${tiles?.[0]?.note}`, /^shop version 1,/);
+  assert.match(`${tiles?.[0]?.value} ${tiles?.[0]?.note}`, /^shop version 1$/);
   assert.deepEqual(
     tables?.[0]?.rows.slice(0, 3).map(({ health, cells }) => `${health} ${cells.join(' ')}`),
     ['good hold 3 2 0', 'warning fail 1 0 1', 'good tick 0 0 0'],
@@ -34,7 +34,7 @@ test('timers that have failed or are late stand out', () => {
     tiles.map(({ health }) => health),
     ['good', 'warning', 'warning'],
   );
-  assert.deepEqual([tiles[1]?.value, tiles[1]?.note], ['3 pending', '2 failed']);
+  assert.deepEqual([tiles[1]?.value, tiles[1]?.note], ['3', '2 failed']);
 });
 
 test('a group is shown with its dead letters', () => {

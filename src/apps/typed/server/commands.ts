@@ -1,5 +1,5 @@
 /** The service that shows which typed state machine runs, and what became of the calls of its commands. */
-import { formatCount, formatCounted, type Service, type ServiceStatus } from '../../../service.ts';
+import { formatCount, type Service, type ServiceStatus } from '../../../service.ts';
 import { type CallsReport, commandFigures } from '../format/call-counts.ts';
 
 /** Even with the longest names, so many fit the status of a service. */
@@ -19,14 +19,13 @@ function statusOf(report: CallsReport): ServiceStatus {
   const { name, version } = report;
   const all = commandFigures(report).sort((one, other) => other.calls - one.calls);
   const commands = all.slice(0, MAX_SHOWN);
-  const note = `version ${version}, ${formatCounted(all.length, 'command')}`;
   return {
     figures: { name, version, commands },
     lines: [],
-    tiles: [{ label: 'State machine', value: name, note, health: 'good' }],
+    tiles: [{ label: 'State machine', value: name, note: `version ${version}`, health: 'good' }],
     tables: [
       {
-        title: 'Busiest commands, since the code was loaded',
+        title: 'Calls since the code was loaded',
         head: ['command', 'calls', 'refused', 'failed'],
         rows: commands.map(({ name, calls, refused, failed }) => ({
           health: failed > 0 ? 'warning' : 'good',

@@ -67,8 +67,8 @@ function tileOf({ pending, unresolved, lateMillis }: TimersStatus): StatusTile {
     ...(lateMillis < LATE_MILLIS ? [] : [`late by ${formatSpan(lateMillis)}`]),
   ];
   return {
-    label: 'Timers',
-    value: `${formatCount(pending)} pending`,
+    label: 'Pending timers',
+    value: formatCount(pending),
     note: troubles.join(', ') || 'none is failing or late',
     health: troubles.length === 0 ? 'good' : 'warning',
   };
