@@ -1,12 +1,13 @@
 /** The events of the command that runs. All that could refuse one is checked when it is emitted, so that `commit` cannot fail. */
 
 import { types } from 'node:util';
-import { crc32 } from 'node:zlib';
 import { type EntryContext, MAX_ENTRY_BYTES } from '../../../service.ts';
 import { isJson } from '../../logs/format/json.ts';
 import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';
 import type { EventSchemas } from '../format/definition.ts';
+import { chained } from '../values/hash.ts';
+import { simpleJsonOf } from '../values/simple-json.ts';
 import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
 
 const MAX_BYTES_PER_COMMAND = 4 * MAX_ENTRY_BYTES;
@@ -67,7 +68,7 @@ export class Events {
     const schema = this.#schemaOf(log);
     const event = schema === null ? given : checked(log, schema, given);
     const isBytes = schema === null ? areBytes(event) : schema === 'bytes';
-    const record = isBytes ? Uint8Array.from(event as Uint8Array) : Buffer.from(jsonOf(event));
+    const record = isBytes ? Uint8Array.from(event as Uint8Array) : (simpleJsonOf(event) ?? Buffer.from(jsonOf(event)));
     if (record.length > MAX_ENTRY_BYTES) throw new RangeError(`emit: an event has at most ${MAX_ENTRY_BYTES} bytes`);
     if (this.#bytes + record.length > MAX_BYTES_PER_COMMAND || this.#count === MAX_EVENTS_PER_COMMAND)
       throw new RangeError(
@@ -87,7 +88,7 @@ export class Events {
     if (this.#count === 0) return;
     for (const [log, { records, isJson }] of this.#pending) {
       this.#table.emit(log, records, isJson, entry);
-      for (const record of records) this.checksum = crc32(record, this.checksum);
+      for (const record of records) this.checksum = chained(this.checksum, record);
     }
     this.discard();
   }
@@ -135,20 +136,7 @@ function checked(log: string, schema: EventSchemas[string], event: unknown): unk
   throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
 }
 
-/** Whether JSON surely holds all of it. Asking first is several times faster than `JSON.stringify` with a replacer. */
-function isPlainJson(value: unknown, depthLeft: number): boolean {
-  if (typeof value !== 'object')
-    return typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
-  if (value === null) return true;
-  if (depthLeft === 0 || 'toJSON' in value) return false;
-  if (Array.isArray(value)) return value.every((item) => isPlainJson(item, depthLeft - 1));
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  for (const key in value) if (!isPlainJson((value as Record<string, unknown>)[key], depthLeft - 1)) return false;
-  return true;
-}
-
 function jsonOf(event: unknown): string {
-  if (isPlainJson(event, 8)) return JSON.stringify(event);
   const json: string | undefined = JSON.stringify(event, withoutLoss);
   if (json === undefined) throw new TypeError('emit: the event is undefined');
   return json;

@@ -9,16 +9,10 @@ import {
 } from './format.ts';
 import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
 import { Container, Leaf } from './nodes.ts';
-import { SHORT_TEXT } from './text.ts';
+import { pooled, SHORT_TEXT } from './text.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
 const NAN = Buffer.from('000000000000f87f', 'hex');
-
-/** V8 keeps up to 64 bytes in its heap. For more it would call `malloc`, which costs more than to encode them. */
-function pooled(length: number): Uint8Array {
-  const { buffer, byteOffset } = Buffer.allocUnsafe(length);
-  return new Uint8Array(buffer, byteOffset, length);
-}
 
 /** Writes the parts of the value format into a buffer that grows. */
 export class ValueWriter {
@@ -33,7 +27,7 @@ export class ValueWriter {
   /** Returns a copy of what was written, and starts anew. */
   take(): Uint8Array {
     const { length } = this;
-    const taken = length > SHORT_TEXT ? pooled(length) : new Uint8Array(length);
+    const taken = pooled(length);
     if (length > SHORT_TEXT) this.#bytes.copy(taken, 0, 0, length);
     else for (let at = 0; at < length; at++) taken[at] = this.#bytes[at]!;
     this.length = 0;

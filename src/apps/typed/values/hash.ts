@@ -81,11 +81,22 @@ export function addTerm(sum: Hashed, sign: 1 | -1, term: number, left: Primitive
 
 export function addBytes(sum: Hashed, bytes: Uint8Array): void {
   start(TERM.bytes);
+  mixBytes(bytes);
+  finish(sum, 1);
+}
+
+/** A 32-bit checksum of all that `before` stands for, followed by `bytes`. */
+export function chained(before: number, bytes: Uint8Array): number {
+  start(before);
+  mixBytes(bytes);
+  return low >>> 0;
+}
+
+function mixBytes(bytes: Uint8Array): void {
   mix(bytes.length);
   for (let at = 0; at < bytes.length; at += 4) {
     mix(bytes[at]! | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24));
   }
-  finish(sum, 1);
 }
 
 /**

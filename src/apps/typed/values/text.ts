@@ -60,3 +60,18 @@ export function nameAt(bytes: Uint8Array, start: number, length: number): string
   if (name !== undefined) recentNames[slot] = name;
   return name;
 }
+
+const POOL_BYTES = 16 * 1024;
+let pool = new ArrayBuffer(POOL_BYTES);
+let poolUsed = 0;
+
+/** New bytes for a short life. An `ArrayBuffer` of their own would cost more than to fill them. */
+export function pooled(length: number): Uint8Array {
+  if (length > POOL_BYTES / 8) return new Uint8Array(length);
+  if (poolUsed + length > POOL_BYTES) {
+    pool = new ArrayBuffer(POOL_BYTES);
+    poolUsed = 0;
+  }
+  poolUsed += length;
+  return new Uint8Array(pool, poolUsed - length, length);
+}
