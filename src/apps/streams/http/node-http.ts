@@ -25,18 +25,16 @@ interface Connection {
 }
 
 class NodeResponder implements Responder {
+  readonly needsLength: boolean;
   events!: RequestEvents;
   readonly #response: ServerResponse;
   /** The response to a pipelined request has no socket until its turn has come. */
   readonly #socket: Socket;
 
-  constructor(response: ServerResponse, socket: Socket) {
+  constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {
+    this.needsLength = httpVersion !== '1.1';
     this.#socket = socket;
     this.#response = response;
-  }
-
-  get needsLength(): boolean {
-    return this.#response.req.httpVersion !== '1.1';
   }
 
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
@@ -111,7 +109,7 @@ export async function listenWithNode(
       request.socket.destroy();
       return;
     }
-    const responder = new NodeResponder(response, request.socket);
+    const responder = new NodeResponder(request, response);
     const events = requested(headOf(request), responder);
     responder.events = events;
     if (events.isAdmitted) port.admit(connection.below);
