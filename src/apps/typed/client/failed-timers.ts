@@ -26,17 +26,17 @@ export interface FailedTimer {
 export interface FailedTimers {
   /**
    * Yields them in the order in which they were set.
-   * @example for await (const { name, error } of seats.failedTimers.list()) console.log(name, error);
+   * @example for await (const { name, error } of cluster.client.failedTimers.list()) console.log(name, error);
    */
   list(options?: CallOptions): AsyncGenerator<FailedTimer, void>;
   /**
    * Makes up to 10,000 of them due now, and resolves with how many it has found. One that throws again stays in the list.
-   * @example await seats.failedTimers.retry([17]);
+   * @example await cluster.client.failedTimers.retry([17]);
    */
   retry(numbers: readonly number[], options?: CallOptions): Promise<number>;
   /**
    * Removes up to 10,000 of them for good, and resolves with how many it has found.
-   * @example await seats.failedTimers.drop([17]);
+   * @example await cluster.client.failedTimers.drop([17]);
    */
   drop(numbers: readonly number[], options?: CallOptions): Promise<number>;
 }

@@ -83,7 +83,7 @@ export interface MachineClient<Of extends MachineType> {
   };
   /**
    * The named logs of the cluster. Each that `events` declares with a schema is also a property, and gives typed values.
-   * @example for await (const { value } of seats.logs.holds.follow()) console.log(value.seat);
+   * So with `events: { holds: Hold }`, `logs.holds.follow()` yields records whose `value` is a `Hold`.
    */
   readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
   /** The timers that have thrown, with their errors. */
