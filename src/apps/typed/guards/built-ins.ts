@@ -11,6 +11,8 @@ const OPEN_GLOBALS = ['globalThis', 'console'];
 /** What is commonly given to an object by assignment, although it inherits one. */
 const OFTEN_OVERRIDDEN: readonly Key[] = ['name', 'message', 'toString', 'toLocaleString', 'toJSON', 'valueOf', 'bind'];
 
+const TypedArray: new () => object = Object.getPrototypeOf(Uint8Array);
+
 let isDone = false;
 
 export function freezeBuiltIns(): void {
@@ -18,7 +20,10 @@ export function freezeBuiltIns(): void {
   isDone = true;
   for (const object of builtIns()) {
     // After any change of it, V8 takes seven times as long for `replace`. No value of a state leads to it.
-    if (object !== RegExp.prototype) freeze(object);
+    if (object === RegExp.prototype) continue;
+    freeze(object);
+    // V8 keeps a changed prototype as a slow hash table, until an object that inherits from it is made and used.
+    if (Object.hasOwn(object, 'constructor')) for (const _ in Object.setPrototypeOf({}, object)) break;
   }
 }
 
@@ -54,10 +59,11 @@ function freeze(object: object): void {
 
 /** The properties that stay writable; null if `Object.freeze` will do. */
 function openKeysOf(object: object): readonly Key[] | null {
-  // After `Object.freeze` of either prototype of arrays, V8 takes ten times as long for `list[list.length] = item`.
+  // After `Object.freeze` of any prototype of arrays or bytes, V8 takes ten times as long to store an item.
   if (object === Object.prototype) return [];
   // Redefining these turns off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
+  if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
   // @js-temporal/polyfill wraps these when it is merely imported.
   if (object === Reflect.get(Intl, 'DurationFormat')?.prototype) return ['format', 'formatToParts'];
