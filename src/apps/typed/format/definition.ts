@@ -144,7 +144,7 @@ export interface MachineDefinition<
   /**
    * By the version that they lead to. Each declares the type of the state that it takes, and must return what the next one
    * takes; the last one, the type of `state`. A new top-level field needs none: it gets its value from `state`.
-   * @example migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }
+   * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
   readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
   readonly idempotency?: IdempotencyOptions;

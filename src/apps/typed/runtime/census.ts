@@ -32,7 +32,7 @@ export class Census {
     if (this.invalid !== null && before.invalid === null && initial.invalid === null)
       return `${this.invalid}; ${remedy}`;
     if (this.#isFull || before.#isFull) return null;
-    const gone = [...before.#filled].find((name) => !this.#filled.has(name));
+    const gone = this.goneSince(before);
     for (const [name, path] of this.#empty) {
       if (this.#filled.has(name) || initial.#empty.has(name)) continue;
       if (before.#empty.has(name) && !before.#filled.has(name)) continue;
@@ -41,6 +41,11 @@ export class Census {
       return `${path} is undefined, like every ${name}, and ${loss}; ${remedy}, or if this is meant, leave it out or use null`;
     }
     return null;
+  }
+
+  /** A name that had values in the state `before`, and has none in this one. */
+  goneSince(before: Census): string | undefined {
+    return this.#isFull ? undefined : [...before.#filled].find((name) => !this.#filled.has(name));
   }
 
   get #isFull(): boolean {

@@ -1,12 +1,13 @@
 /** Brings the state of other code into the shape of this code, and tells whether the result looks like a slip. */
 import type { CheckedDefinition } from '../format/definition.ts';
 import { Store } from '../values/index.ts';
-import { kindOf } from '../values/kinds.ts';
+import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
 import { timeless } from './ambient.ts';
 import { Census } from './census.ts';
 import { describeThrown, isAbandoned } from './outcomes.ts';
 
 type Fields = Record<string, unknown>;
+type Migration = CheckedDefinition['migrations'][number];
 
 const CONTAINERS: Readonly<Record<string, string>> = {
   object: 'an object',
@@ -69,20 +70,60 @@ function migrate(old: Inherited, { version, migrations }: CheckedDefinition, def
   let { store } = old;
   let state = store.copy() as Fields;
   const before = new Census(state);
+  const emptyBefore = new Set(emptyFieldsOf(state));
+  const steps: Migration[] = [];
   for (let to = from + 1; to <= version; to++) {
     const migration = migrations[to];
     if (migration === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     // A result may hold one object in two places. The next migration finds two, as it would in a deploy of its own.
+    steps.push(migration);
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
     ));
   }
+  const after = new Census(state);
+  const isEmptied =
+    emptyFieldsOf(state).some((field) => !emptyBefore.has(field)) && after.goneSince(before) !== undefined;
   const slip =
     findOtherKind(state, defaults, 'state') ??
     findOtherField(state, defaults, old.store) ??
-    new Census(state).findLoss(before, new Census(defaults));
+    after.findLoss(before, new Census(defaults)) ??
+    (isEmptied ? findMisread(old.store, steps) : null);
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
+}
+
+/** Libraries look for these on any object. */
+const FEATURES = ['toJSON', 'length', 'then'];
+
+const emptyFieldsOf = (state: Fields): string[] =>
+  Object.entries(state).flatMap(([field, value]) =>
+    containerOf(value) !== undefined && sizeOf(value as object, kindOf(value as object) as ContainerKind) === 0
+      ? [field]
+      : [],
+  );
+
+/**
+ * `new Map(old.acounts)` is empty, like a Map that was cleared on purpose. To tell them apart, the migrations run once more, and
+ * are watched. The run that counts gets no proxy, which not all code can take.
+ */
+function findMisread(old: Store, steps: readonly Migration[]): string | null {
+  let absent: string | undefined;
+  const get = (target: object, field: string | symbol): unknown => {
+    if (typeof field === 'string' && !(field in target) && !FEATURES.includes(field)) absent ??= field;
+    return Reflect.get(target, field);
+  };
+  try {
+    timeless(
+      'a migration',
+      () => steps.reduce((state, step) => step(new Proxy(state, { get }) as never), old.copy() as object),
+      { isSame: () => true, isLogged: true },
+    );
+  } catch {
+    // It cannot be watched any further.
+  }
+  if (absent === undefined) return null;
+  return `values have vanished, and it has read ${absent}, which the old state lacks; correct that name, or ask \`'${absent}' in old\` first`;
 }
 
 const containerOf = (value: unknown): string | undefined =>

@@ -113,7 +113,7 @@ function firstNewFailure(old: readonly TrialOutcome[], found: readonly TrialOutc
   return found[position]?.failure ?? null;
 }
 
-/** Null if the scribes have dropped the entry `from`. */
+/** Null if the scribes have dropped or lost some of these entries. */
 async function lastBatches(
   { options, members, signal }: RunningWorker,
   from: Index,
@@ -131,7 +131,7 @@ async function lastBatches(
       while (bytes > MAX_BYTES && batches.length > 1) bytes -= (batches.shift() as Batch).bytes.length;
     }
   } catch (error) {
-    if (isScriptoriumError(error) && error.code === 'RANGE_GONE') return null;
+    if (isScriptoriumError(error) && ['RANGE_GONE', 'CORRUPT'].includes(error.code)) return null;
     throw error;
   }
   return batches;

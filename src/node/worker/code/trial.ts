@@ -31,7 +31,7 @@ export async function proveOldCode(snapshots: Snapshots, to: MachineCode): Promi
 
 /**
  * Rejects unless `to` takes a copy of the state, requires `services`, restores its own snapshot of it, and survives the last
- * commands. Where a runtime can tell a bug from a refusal, no recent call that has succeeded may throw either. `look` is
+ * commands. Where a runtime can tell a bug from a refusal, no recent call that has succeeded may throw either. `inspect` is
  * shown the copy of such a state machine before and after it passes over.
  */
 export async function tryCode(
@@ -39,7 +39,7 @@ export async function tryCode(
   snapshots: Snapshots,
   to: MachineCode,
   services: readonly string[],
-  look?: (host: MachineHost, when: 'before' | 'after') => Promise<void>,
+  inspect?: (host: MachineHost, when: 'before' | 'after') => Promise<void>,
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
@@ -51,10 +51,10 @@ export async function tryCode(
       const isProbing = runtime !== null && queries.length > 0;
       const probes = isProbing ? await unlessItDies(runtime.probesFor(calls, (query) => answerOf(host, query))) : [];
       if (probes === null) return false;
-      if (runtime !== null) await look?.(host, 'before');
+      if (runtime !== null) await inspect?.(host, 'before');
       return await blameNewCode(to, async () => {
         await host.replace(to, host.appliedIndex);
-        if (runtime !== null) await look?.(host, 'after');
+        if (runtime !== null) await inspect?.(host, 'after');
         await checkFit(host, to);
         checkRequires(copy, services);
         for (const probe of probes) refuseFailure(runtime?.outcomesOf(probe, await answerOf(host, probe))[0]?.failure);

@@ -6,17 +6,21 @@ import { defineMachine } from '../../../../src/machine.ts';
 import { Running } from './running.ts';
 
 type Loose = Record<string, unknown>;
+type Migration = Loose | ((old: Loose) => Loose);
 
-const machine = (initial: Loose, migrated?: Loose) =>
+const machine = (initial: Loose, migrated?: Migration) =>
   defineMachine({
     name: 'm',
     state: () => initial,
-    ...(migrated && { version: 2, migrations: { 2: () => migrated } }),
+    ...(migrated && {
+      version: 2,
+      migrations: { 2: (old: Loose) => (typeof migrated === 'function' ? migrated(old) : migrated) },
+    }),
     commands: (command) => ({ forget: command((state) => delete state.fees) }),
     queries: (query) => ({ all: query((all) => all) }),
   });
 
-function deploy(old: Running, initial: Loose, migrated?: Loose): Running {
+function deploy(old: Running, initial: Loose, migrated?: Migration): Running {
   const next = new Running(machine(initial, migrated), old);
   next.machine.read(Uint8Array.of(TYPED_QUERY.fit));
   return next;
@@ -39,7 +43,7 @@ test('a new top-level field gets its default once, unless it looks like another 
 test('the result of a migration is refused if it has the traces of a slip', () => {
   const accounts = (account: unknown) => ({ accounts: new Map([['ada', account]]) });
   const old = new Running(machine(accounts({ balance: 5, note: undefined })));
-  const migrateTo = (migrated: Loose) => deploy(old, { accounts: new Map() }, migrated);
+  const migrateTo = (migrated: Migration) => deploy(old, { accounts: new Map() }, migrated);
   for (const [migrated, why] of [
     [accounts({ cents: undefined }), /state\.accounts\.get\("ada"\)\.cents is undefined.*no value of balance/],
     [accounts({ balance: undefined }), /\.balance is undefined/],
@@ -49,10 +53,14 @@ test('the result of a migration is refused if it has the traces of a slip', () =
     [{ accounts: new Map([[undefined, { balance: 5 }]]) }, /accounts has the key undefined/],
     [{ accounts: [['ada', { balance: 5 }]] }, /accounts is an array, and `state\(\)` has a Map/],
     [{ ...accounts({ balance: 5 }), acounts: new Map() }, /new field acounts/],
+    [(old: Loose) => ({ accounts: new Map(old.acounts as []) }), /has read acounts/],
     [{}, /lacks accounts/],
   ] as const)
     assert.throws(() => migrateTo(migrated), why);
   migrateTo(accounts({ cents: 500, note: undefined, closedAt: null }));
+  migrateTo((old) => old);
+  migrateTo((old) => structuredClone(old));
+  migrateTo(() => ({ accounts: new Map() }));
   migrateTo(accounts({ balance: 5, closedAt: undefined }));
 });
 
