@@ -29,6 +29,7 @@ export type {
   Migrated,
   QueryBuilder,
   ResultOf,
+  RollbackBounds,
   StoredEventOf,
   Successor,
   Synchronous,

@@ -13,6 +13,7 @@ export type {
   BatchKind,
   BulkKind,
   Index,
+  MachineCode,
   PackRange,
   RestoreMark,
   SnapshotBase,

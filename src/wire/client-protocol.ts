@@ -145,8 +145,11 @@ const CALLS = {
   swap: struct({
     step: choice(SWAP_STEPS),
     code: MACHINE_CODE,
-    /** Makes it a dry run, which stores nothing. The reply has the answers of the copy to this query. */
-    preview: trailing(bytes(u32), undefined),
+    /**
+     * Makes `try` a dry run, which stores nothing: the reply has the answers of the copy to this query. An `order` is refused if the
+     * new code throws at it on the last state; it takes the place of the runtime's `trialQuery`.
+     */
+    query: trailing(bytes(u32), undefined),
   }),
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({

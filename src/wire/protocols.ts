@@ -49,6 +49,7 @@ export function protocolOf(message: Message | ClientRequest | ClientReply): numb
       SINCE.frames[message.kind] ?? PROTOCOL_MIN,
       (message.kind === 'changeMembers' && SINCE.changes[message.change.kind]) || PROTOCOL_MIN,
       (message.kind === 'failure' && SINCE.errors[message.code]) || PROTOCOL_MIN,
+      message.kind === 'swap' && message.query !== undefined ? SINCE.previews : PROTOCOL_MIN,
       'preview' in message && message.preview !== undefined ? SINCE.previews : PROTOCOL_MIN,
       'batches' in message && message.batches.some(({ restored }) => restored) ? SINCE.restoreMarks : PROTOCOL_MIN,
     ),

@@ -385,7 +385,7 @@ export const SAMPLES: readonly Sample[] = [
     sample<ClientRequest>({ kind: 'changeMembers', request: 4, change }, encodeRequest, decodeRequest, name),
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
-  sample<ClientRequest>({ ...REQUESTS.swap, preview: Buffer.from('?') }, encodeRequest, decodeRequest, 'swap-preview'),
+  sample<ClientRequest>({ ...REQUESTS.swap, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'swap-preview'),
   sample<ClientReply>(
     { ...REPLIES.swapped, preview: { before: Buffer.from('old'), after: null, refusal: 'no' } },
     encodeReply,

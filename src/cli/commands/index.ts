@@ -46,6 +46,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     token: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],
+    rollback: async () => [(await import('../services/typed/rollback.ts')).rollback],
   },
   'Rescue:': {
     repair: async () => [(await import('./rescue/repair.ts')).repair],

@@ -2,7 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
-import type { PackRange, RestoreMark } from '../../core/types.ts';
+import type { MachineCode, PackRange, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -43,8 +43,9 @@ export interface StateMachine {
   /**
    * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded. From
    * then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
+   * At a change of code, `from` is the code that hands the state over.
    */
-  restore?(pieces: Iterable<Uint8Array>): void;
+  restore?(pieces: Iterable<Uint8Array>, from?: MachineCode): void;
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
    * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their

@@ -332,7 +332,8 @@ export class MachineHost {
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
     const { options, services } = this.#options;
-    const loading = { program, home: this.library.home.href, options, services, isFirst };
+    const from = { file: this.code.file, hash: this.code.hash };
+    const loading = { program, home: this.library.home.href, options, services, isFirst, from };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
     const { refusal, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (refusal !== null)

@@ -6,6 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
+import type { MachineCode } from '../../core/types.ts';
 import { bodyAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
@@ -170,12 +171,12 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: StateMachine, isFirst = false): void {
+  swap(machine: StateMachine, isFirst = false, from?: MachineCode): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
-      machine.restore(pieces.rest());
+      machine.restore(pieces.rest(), from);
       pieces.end();
     }
     this.#machine = machine;

@@ -1,5 +1,5 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration, RestoreMark } from '../../core/types.ts';
+import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -108,6 +108,8 @@ export interface SwapTask {
   readonly services: readonly string[] | undefined;
   /** True if no command has come yet, so that the new state machine begins in its own initial state. */
   readonly isFirst: boolean;
+  /** The code that has run so far, as the log names it. */
+  readonly from: MachineCode;
 }
 
 /** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */

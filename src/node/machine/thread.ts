@@ -205,7 +205,7 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   if (typeof next === 'string') return outcomeOf(next);
   try {
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
-    machine.swap(next, task.isFirst);
+    machine.swap(next, task.isFirst, task.from);
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }

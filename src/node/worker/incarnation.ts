@@ -327,7 +327,7 @@ export class WorkerIncarnation {
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
       preview: (to, query) => this.#withJobs(({ deploys }) => deploys.preview(to, query)),
-      swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
+      swap: (to, step, condition) => this.#withJobs(({ deploys }) => deploys.swap(to, step, condition)),
       status: () => statusOf(this.#options, this),
       override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
       watchWorkers: (tell) => {

@@ -47,7 +47,7 @@ export async function startCluster(
   }
   const { clusterId } = rig.file;
   const authority = hasTls ? await newAuthority() : null;
-  const tlsOf = async (role: 'scribe' | 'worker', id: string) =>
+  const tlsOf = async (role: 'scribe' | 'worker' | 'admin' | 'client', id: string) =>
     authority === null ? {} : { tls: await certified(authority, { clusterId, role, id }) };
   for (const [number, { scribeId }] of rig.file.scribes.entries()) {
     await rig.startScribe(number, await tlsOf('scribe', scribeId));

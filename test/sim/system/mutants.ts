@@ -6,6 +6,7 @@ import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
+import { ROLLBACK_MUTANTS } from './rollback-scenario.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { TIMER_MUTANTS } from './timer-scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
@@ -32,6 +33,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
   ...TIMER_MUTANTS,
+  ...ROLLBACK_MUTANTS,
   ...RESTART_MUTANTS,
   ...CLOCK_MUTANTS,
   {

@@ -16,6 +16,7 @@ import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies }
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import { divergedReplay, nodeUpgrade } from './replay-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
+import { rollback } from './rollback-scenario.ts';
 import {
   foreignPacks,
   lastHolder,
@@ -498,6 +499,7 @@ export const SCENARIOS = {
   epochs,
   heldRestore,
   failingTimers,
+  rollback,
   members,
   zoneLoss,
   spares,

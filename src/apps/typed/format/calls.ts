@@ -7,6 +7,7 @@
  *   describe, fit, timerProbes: nothing.
  *   state, probe: bytes of the value format; see state.ts and probes.ts.
  *   Those of timers, and their answers, are in timers/format.ts.
+ *   expire, rollback: nothing. consent: a `Consent` in the value format; it throws unless a rollback keeps to it.
  *
  * The answer has an outcome for each call, or else one (`fit`: none): a `u8 status` and a value.
  */
@@ -15,7 +16,7 @@ import { utf8At, utf8Length } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
-export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211 } as const;
+export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211, expire: 220 } as const;
 /** `fit` throws if the code does not fit the state or its timers. */
 export const TYPED_QUERY = {
   query: 200,
@@ -26,6 +27,8 @@ export const TYPED_QUERY = {
   state: 220,
   probe: 221,
   timerProbes: 222,
+  rollback: 220,
+  consent: 221,
 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */

@@ -126,6 +126,21 @@ export type Migrated<To, Olds, State> = [Successor<`${To & (number | string)}`>]
     : State
   : State;
 
+/** How long a machine keeps its state from before a migration, and how many later calls, for `scriptorium rollback`. */
+export interface RollbackBounds {
+  /**
+   * The state is kept for so much logged time after its migration. 0 keeps none.
+   * @defaultValue 86,400,000 (a day)
+   */
+  readonly keepMillis?: number;
+  /**
+   * So many later commands and timers are recorded, or 256 bytes for each; a rollback loses further ones. Their replay must end
+   * within the worker's `machine.runDeadlineMillis`. At most 8,000,000.
+   * @defaultValue 100,000
+   */
+  readonly maxCalls?: number;
+}
+
 /** What `defineMachine` takes. Write `state` first: the compiler infers from top to bottom. */
 export interface MachineDefinition<
   State,
@@ -148,6 +163,7 @@ export interface MachineDefinition<
    */
   readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
   readonly idempotency?: IdempotencyOptions;
+  readonly rollback?: RollbackBounds;
   /**
    * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.
    * @defaultValue none: any event may go to any log unchecked, and a log is the machine's from its first record on
@@ -171,6 +187,7 @@ export interface CheckedDefinition<
   readonly state: () => State;
   readonly migrations: Readonly<Record<number, (old: never) => object>>;
   readonly idempotency: Required<IdempotencyOptions>;
+  readonly rollback: Required<RollbackBounds>;
   /** Null if the machine declares none. It has no prototype. */
   readonly events: Events | null;
   /** These three have no prototype, so any name can be looked up. */

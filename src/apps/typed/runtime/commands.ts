@@ -68,7 +68,7 @@ export class Commands {
   fireDue(entry: Entry): void {
     const fire = ({ command, input }: Timer): void => {
       try {
-        this.#run(timerHandler(this.#definition, command), command, decodeValue(input), entry, true);
+        this.#run(timerHandler(this.#definition, command), { name: command, key: '', input }, entry, true);
       } catch (error) {
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
@@ -77,8 +77,7 @@ export class Commands {
   }
 
   #call(call: Call, entry: Entry): CallOutcome {
-    const { name, key, input } = call;
-    if (key === '') return this.#attempt(name, input, entry);
+    if (call.key === '') return this.#attempt(call, entry);
     const { keys } = this.#parts;
     keys.forgetExpired(entry.timestampMillis);
     const earlier = keys.recall(call);
@@ -90,35 +89,41 @@ export class Commands {
     if (earlier !== null) return earlier;
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
-    const outcome = this.#attempt(name, input, entry);
+    const outcome = this.#attempt(call, entry);
     // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with mended code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
       keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
   }
 
-  #attempt(name: string, input: Uint8Array, entry: Entry): CallOutcome {
+  #attempt(call: Call, entry: Entry): CallOutcome {
+    const { name } = call;
     const { commands } = this.#definition;
     try {
       const handler = commands[name];
       if (handler === undefined) throw unknownName('command', name, commands);
-      return this.#run(handler, name, decodeValue(input), entry, false);
+      return this.#run(handler, call, entry, false);
     } catch (error) {
       return error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
     }
   }
 
   /** If it throws, nothing has changed. */
-  #run(handler: Handler, name: string, given: unknown, entry: Entry, isTimer: boolean): CallOutcome {
-    const { store, timers, events } = this.#parts;
-    const input = validated(handler, name, given);
+  #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean): CallOutcome {
+    const { store, timers, events, kept } = this.#parts;
+    const { name } = call;
+    const trace = kept.isEmpty ? null : kept.trace(entry);
+    const input = validated(handler, name, decodeValue(call.input));
     let outcome: CallOutcome;
     this.#entry = entry;
     try {
       outcome = store.transact((state) => {
         let result: unknown;
         try {
-          result = handler.run(state as never, input as never, this.#context as never);
+          result =
+            trace === null
+              ? handler.run(state as never, input as never, this.#context as never)
+              : trace.run(handler, state, input, this.#context);
         } catch (error) {
           throw isTimer ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
@@ -139,6 +144,7 @@ export class Commands {
     }
     timers.commit();
     events.commit(entry);
+    if (!kept.isEmpty) kept.ran(call, isTimer, entry, trace, outcome.value);
     return outcome;
   }
 

@@ -13,9 +13,29 @@ import type {
 import { TypedMachine } from './machine.ts';
 import { noteOrigin } from './origin.ts';
 
-const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'events', 'timers', 'commands', 'queries'];
-const DEFAULT_IDEMPOTENCY = { keepMillis: 24 * 60 * 60 * 1000, maxKeys: 1_000_000 };
-const MAX_IDEMPOTENCY = { keepMillis: 2 ** 45, maxKeys: 8_000_000 };
+const FIELDS = [
+  'name',
+  'version',
+  'state',
+  'migrations',
+  'idempotency',
+  'rollback',
+  'events',
+  'timers',
+  'commands',
+  'queries',
+];
+const DAY_MILLIS = 24 * 60 * 60 * 1000;
+const BOUNDS = {
+  idempotency: {
+    keepMillis: { min: 1, usual: DAY_MILLIS, max: 2 ** 45 },
+    maxKeys: { min: 1, usual: 1_000_000, max: 8_000_000 },
+  },
+  rollback: {
+    keepMillis: { min: 0, usual: DAY_MILLIS, max: 2 ** 45 },
+    maxCalls: { min: 1, usual: 100_000, max: 8_000_000 },
+  },
+};
 const MAX_VERSION = 2 ** 31;
 
 /**
@@ -47,7 +67,7 @@ export function defineMachine<
 
 function check(given: unknown): CheckedDefinition {
   const fields = fieldsOf(given, 'the definition', FIELDS);
-  const { name, version = 1, state, migrations = {}, idempotency = {} } = fields;
+  const { name, version = 1, state, migrations = {} } = fields;
   if (typeof name !== 'string' || !CALL_NAME.test(name))
     refuse('`name` must be 1 to 200 ASCII characters without spaces');
   checkInteger(version, '`version`', MAX_VERSION);
@@ -58,13 +78,6 @@ function check(given: unknown): CheckedDefinition {
         `migrations.${to}: a key is the version that the migration leads to, from 2 up to \`version\` (${version})`,
       );
     checkFunction(migration, `migrations.${to}`, '(old) => ({ ...old, prices: new Map() })');
-  }
-  const bounds = { ...DEFAULT_IDEMPOTENCY };
-  const givenBounds = fieldsOf(idempotency, '`idempotency`', Object.keys(bounds));
-  for (const key of ['keepMillis', 'maxKeys'] as const) {
-    const value = givenBounds[key] ?? bounds[key];
-    checkInteger(value, `idempotency.${key}`, MAX_IDEMPOTENCY[key]);
-    bounds[key] = value;
   }
   const commands = handlersOf(fields.commands, 'commands', 'command');
   const timers = handlersOf(fields.timers ?? (() => ({})), 'timers', 'command');
@@ -78,7 +91,8 @@ function check(given: unknown): CheckedDefinition {
     version,
     state,
     migrations,
-    idempotency: bounds,
+    idempotency: boundsOf('idempotency', fields.idempotency),
+    rollback: boundsOf('rollback', fields.rollback),
     events,
     timers,
     commands,
@@ -96,6 +110,16 @@ function eventsOf(given: unknown): EventSchemas {
     if (Object(schema).async === true) refuse(`the schema of events.${name} is async; a state machine cannot wait`);
   }
   return Object.freeze(Object.assign(Object.create(null), events));
+}
+
+function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
+  const fields = fieldsOf(given, `\`${section}\``, Object.keys(BOUNDS[section]));
+  const bounds = Object.entries(BOUNDS[section]).map(([key, { min, usual, max }]) => {
+    const value = fields[key] ?? usual;
+    checkInteger(value, `${section}.${key}`, max, min);
+    return [key, value];
+  });
+  return Object.fromEntries(bounds);
 }
 
 function handlersOf(make: unknown, section: string, builder: string): Handlers {
@@ -135,9 +159,9 @@ function fieldsOf(value: unknown, what: string, known?: readonly string[]): Reco
   return value as Record<string, unknown>;
 }
 
-function checkInteger(value: unknown, what: string, max: number): asserts value is number {
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > max)
-    refuse(`${what} must be an integer from 1 to ${max}`);
+function checkInteger(value: unknown, what: string, max: number, min = 1): asserts value is number {
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max)
+    refuse(`${what} must be an integer from ${min} to ${max}`);
 }
 
 function checkFunction(value: unknown, what: string, example: string): asserts value is (given: unknown) => unknown {

@@ -2,7 +2,14 @@
  * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
  * the lower kinds on to its named logs.
  */
-import { Entry, type EntryContext, type RestoreMark, type StateMachine, textOf } from '../../../service.ts';
+import {
+  Entry,
+  type EntryContext,
+  type MachineCode,
+  type RestoreMark,
+  type StateMachine,
+  textOf,
+} from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import { CallCounts } from '../format/call-counts.ts';
 import {
@@ -16,11 +23,13 @@ import {
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
+import type { Consent } from '../format/rollback.ts';
 import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
 import { guardAmbient, within } from './ambient.ts';
 import { Commands } from './commands.ts';
+import { checkConsent, checkNothingUndone, describeKept } from './go-back.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
@@ -29,7 +38,7 @@ import { statePage } from './state-pages.ts';
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
 export class TypedMachine implements StateMachine {
-  readonly requiredServices = ['logs', 'queries', 'timers', 'commands'];
+  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
@@ -50,6 +59,8 @@ export class TypedMachine implements StateMachine {
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
     if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
+    if (kind === TYPED_COMMAND.expire)
+      return void this.#parts.kept.expire(context.timestampMillis, this.#parts.logs.isHeld);
     if (kind === TYPED_COMMAND.retryTimers || kind === TYPED_COMMAND.dropTimers) {
       const dueMillis = kind === TYPED_COMMAND.retryTimers ? context.timestampMillis : null;
       return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
@@ -92,8 +103,8 @@ export class TypedMachine implements StateMachine {
     return this.#parts.snapshot();
   }
 
-  restore(pieces: Iterable<Uint8Array>): void {
-    this.#parts.restore(pieces);
+  restore(pieces: Iterable<Uint8Array>, from?: MachineCode): void {
+    this.#parts.restore(pieces, from);
     this.#hasApplied = true;
   }
 
@@ -114,6 +125,7 @@ export class TypedMachine implements StateMachine {
       commands: this.#counts.report,
       logs: logs.reportOf(changed),
       queries: changed !== null,
+      rollback: this.#parts.kept.figures(logs.isHeld),
       timers: timers.mustWait ? { ...figures, mustWait: true } : figures,
     };
   }
@@ -125,7 +137,15 @@ export class TypedMachine implements StateMachine {
         if (call === undefined || others.length > 0) throw new Error('a query has one call');
         return [answerQuery(this.#definition, this.#parts, call)];
       }
+      case TYPED_QUERY.rollback:
+        return [describeKept(this.#definition, this.#parts.kept)];
+      case TYPED_QUERY.consent:
+        checkConsent(this.#parts.kept, decodeValue(query.subarray(1)) as Consent);
+        this.#parts.events.checkLogs();
+        if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);
+        return [];
       case TYPED_QUERY.fit:
+        checkNothingUndone(this.#parts.kept);
         this.#parts.events.checkLogs();
         checkTimers(this.#definition, this.#parts);
         if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);

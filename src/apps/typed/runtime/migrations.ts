@@ -63,10 +63,6 @@ const has = (store: Store, field: string): boolean => store.view((state) => Obje
 
 function migrate(old: Inherited, { version, migrations }: CheckedDefinition, defaults: Fields): Adopted {
   const from = old.version;
-  if (from > version)
-    throw new Error(
-      `the state has version ${from}, and this code has version ${version}; to go back, deploy it as version ${from + 1}, with a migration`,
-    );
   let { store } = old;
   let state = store.copy() as Fields;
   const before = new Census(state);

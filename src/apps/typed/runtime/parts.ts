@@ -1,17 +1,19 @@
 /**
  * All that a typed state machine keeps, and its snapshot. The first piece is `u32 MAGIC, u8 version of the runtime`, the machine's
  * name, `u32 its version, u32 checksum of events`. The second is the top-level fields of its `state()`, as a JSON array.
- * The pieces of keys, timers, named logs and the store follow in this order.
+ * The pieces of kept states, keys, timers, named logs and the store follow in this order.
  */
 import { hash } from 'node:crypto';
-import { ByteReader, ByteWriter, u32At } from '../../../service.ts';
+import { ByteReader, ByteWriter, type MachineCode, u32At } from '../../../service.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
+import { KeptStates } from '../rollback/kept-states.ts';
 import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
 import { checkRuntime, loadedVersion } from './bundle.ts';
 import { Events } from './events.ts';
+import { goBack, pastOf } from './go-back.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { adopt, fieldsOf, initialStore } from './migrations.ts';
 
@@ -23,6 +25,7 @@ export class Parts {
   readonly events: Events;
   readonly timers = new TimerTable(() => this.logs.ledger.admitsCopies);
   readonly keys: IdempotencyKeys;
+  readonly kept: KeptStates;
   store: Store;
   /** Why the state that was restored does not suit this code; null if it does. No part of the state. */
   misfit: string | null = null;
@@ -35,12 +38,19 @@ export class Parts {
     this.#definition = definition;
     this.events = new Events(this.logs, definition.events);
     this.keys = new IdempotencyKeys(definition.idempotency);
+    this.kept = new KeptStates(definition.rollback);
     this.store = initialStore(definition);
     this.#fields = fieldsOf(this.store);
   }
 
   digest(): string {
-    const parts = [this.store.digest(), this.timers.digest(), this.keys.digest(), this.events.checksum];
+    const parts = [
+      this.store.digest(),
+      this.timers.digest(),
+      this.keys.digest(),
+      this.events.checksum,
+      this.kept.digest(),
+    ];
     return hash('sha256', parts.join(' ')).slice(0, 32);
   }
 
@@ -53,6 +63,7 @@ export class Parts {
     head.u32(this.events.checksum);
     yield head.written();
     yield Buffer.from(JSON.stringify(this.#fields));
+    yield* this.kept.snapshot();
     yield* this.keys.snapshot();
     yield* this.timers.snapshot();
     yield* this.logs.snapshot();
@@ -60,7 +71,7 @@ export class Parts {
   }
 
   /** Throws, with the remedy, if this code cannot take the state. */
-  restore(pieces: Iterable<Uint8Array>): void {
+  restore(pieces: Iterable<Uint8Array>, from?: MachineCode): void {
     const iterator = pieces[Symbol.iterator]();
     // Without `return`, so that no part can end the pieces of the next.
     const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
@@ -72,11 +83,17 @@ export class Parts {
     };
     const version = this.#readHead(next());
     const fields = JSON.parse(Buffer.from(next()).toString()) as string[];
+    this.kept.restore(next);
     this.keys.restore(next);
     this.timers.restore(iterator);
     this.logs.restore(rest);
     this.events.declare();
-    const adopted = adopt({ store: Store.restore(rest), version, fields }, this.#definition, this.#fields);
+    const found = { store: Store.restore(rest), version, fields };
+    if (version < this.#definition.version) this.kept.keep(found, from ?? null);
+    const past = version > this.#definition.version ? pastOf(this.#definition, version, this.kept) : null;
+    const adopted = adopt(past ?? found, this.#definition, this.#fields);
+    if (past !== null)
+      goBack(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending());
     this.store = adopted.store;
     this.misfit = adopted.misfit;
   }

@@ -88,7 +88,7 @@ export class Deploys {
   }
 
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async swap({ file, hash }: MachineCode, step: SwapStep): Promise<void> {
+  async swap({ file, hash }: MachineCode, step: SwapStep, condition?: Uint8Array): Promise<void> {
     const { code, library } = this.#thread;
     if (step === 'try') return await this.#try({ file, hash });
     const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
@@ -99,7 +99,7 @@ export class Deploys {
     // The trial may have met this worker before it was in charge, and then nobody has looked at the old code.
     if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
     await this.#store(to);
-    await this.#order(to);
+    await this.#order(to, condition);
   }
 
   get #thread(): MachineHost {
@@ -230,13 +230,17 @@ export class Deploys {
     this.#snapshots.order(0).catch(() => {});
   }
 
-  async #order(to: MachineCode): Promise<void> {
+  /** `condition`: an operator's query, in place of that by which the code tells whether it fits the state. */
+  async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host, adminCommands } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
     try {
       // A migration may throw on what was written since the trial, and the order would then be a poison entry.
-      if (!isSameCode(from, to) && (await trialQueryOf(this.#thread, to)) !== undefined)
-        await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
+      const query = isSameCode(from, to) ? undefined : (condition ?? (await trialQueryOf(this.#thread, to)));
+      if (query !== undefined)
+        await tryOnLastState(this.#worker, this.#snapshots, to, query, (follow) => this.#holdWrites(follow)).catch(
+          notOrdered,
+        );
       await adminCommands.swap({ from, to });
     } finally {
       this.#releaseWrites();

@@ -108,20 +108,24 @@ async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Arra
 }
 
 /**
- * Rejects unless `to` takes over the state after the last entry of the log. `holdWrites` is called as late as can be, and
- * must see that the log ends there.
+ * Rejects unless `to` takes over the state after the last entry of the log, and answers `query`. `holdWrites` is called as
+ * late as can be, and must see that the log ends there.
  */
 export function tryOnLastState(
   worker: RunningWorker,
   snapshots: Snapshots,
   to: MachineCode,
+  query: Uint8Array,
   holdWrites: (follow: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
   return snapshots.withCopy(async (copy) => {
     const follow = async (): Promise<Index> => (await followLive(worker, copy)).index;
     await follow();
     await holdWrites(follow);
-    await blameNewCode(to, () => takeOver(copy, to));
+    await blameNewCode(to, async () => {
+      await copy.host.replace(to, copy.host.appliedIndex);
+      await answerOf(copy.host, query);
+    });
   });
 }
 
@@ -143,11 +147,6 @@ function checkRequires({ host }: Shadow, services: readonly string[]): void {
   const dropped = services.find((name) => !host.requiredServices.includes(name));
   if (dropped !== undefined)
     throw failed(`it does not require the service ${dropped}, whose packs would then be neither archived nor deleted`);
-}
-
-async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
-  await host.replace(to, host.appliedIndex);
-  await checkFit(host, to);
 }
 
 async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {

@@ -30,9 +30,18 @@ export async function swapMachine(contacts: Contacts, path: string, replays = fa
 /** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
 export async function previewSwap(contacts: Contacts, path: string, query: Uint8Array): Promise<SwapPreview> {
   const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
-  const preview = await ask((await findLeader(contacts)).address, contacts, own, 'try', query);
+  return await previewAt((await findLeader(contacts)).address, contacts, own, query);
+}
+
+export async function previewAt(
+  address: string,
+  access: Access,
+  code: MachineCode,
+  query: Uint8Array,
+): Promise<SwapPreview> {
+  const preview = await ask(address, access, code, 'try', query);
   if (preview !== undefined) return preview;
-  throw new ScriptoriumError('BAD_FRAME', 'the leader has answered a dry run with something else', {
+  throw new ScriptoriumError('BAD_FRAME', 'the worker has answered a dry run with something else', {
     outcome: 'not-executed',
   });
 }
@@ -46,6 +55,17 @@ export async function swapCode(contacts: Contacts, code: MachineCode, replays = 
     for (const { address } of [leader, ...leader.status.workers]) await ask(address, contacts, code, 'try');
     await ask((await findLeader(contacts)).address, contacts, code, 'order');
   }
+  return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
+}
+
+/**
+ * Like `swapCode`, for code that the usual trial would refuse: it is ordered if it answers the query `condition` on the last state
+ * without throwing. Each other worker must first load it, since one that cannot would stop at the order.
+ */
+export async function swapCodeIf(contacts: Contacts, code: MachineCode, condition: Uint8Array): Promise<Snapshot> {
+  const leader = await findLeader(contacts);
+  for (const { address } of leader.status.workers) await previewAt(address, contacts, code, condition);
+  await ask(leader.address, contacts, code, 'order', condition);
   return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
 }
 
@@ -83,12 +103,12 @@ async function ask(
   access: Access,
   code: MachineCode,
   step: SwapStep,
-  preview?: Uint8Array,
+  query?: Uint8Array,
 ): Promise<SwapPreview | undefined> {
   const worker = await connectTo(address, access);
   try {
     const answer = await worker.request((request) =>
-      encodeRequest({ kind: 'swap', request, step, code, ...(preview && { preview }) }),
+      encodeRequest({ kind: 'swap', request, step, code, ...(query && { query }) }),
     );
     if (answer.kind !== 'failure') return answer.kind === 'swapped' ? answer.preview : undefined;
     const { outcome, message } = answer;
