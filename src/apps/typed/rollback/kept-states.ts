@@ -17,6 +17,8 @@ const MAX_STATES = 4;
 const BYTES_PER_RUN = 256;
 /** So that a small `maxCalls` leaves space for large inputs. */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
+/** Whatever the old code's `keepMillis` is: the operator reads the report only after the rollback. */
+const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
 const HEAD = struct({
   states: list(
@@ -95,7 +97,7 @@ export class KeptStates {
   readonly #options: Required<RollbackBounds>;
   /** The oldest first. */
   readonly #states: KeptState[] = [];
-  /** Kept like a state, since the answer to the order may be lost, and nothing else lists the calls that are. */
+  /** The report of the last rollback. Nothing else lists the lost calls, so it must outlive a failover. */
   #last: (Expiring & { readonly report: Uint8Array }) | null = null;
 
   constructor(options: Required<RollbackBounds>) {
@@ -233,8 +235,9 @@ export class KeptStates {
     return this.#last === null ? this.#states : [...this.#states, this.#last];
   }
 
-  #until({ sinceMillis }: Expiring): number | null {
-    return sinceMillis === null ? null : sinceMillis + this.#options.keepMillis;
+  #until(one: Expiring): number | null {
+    const keepMillis = one === this.#last ? REPORT_MILLIS : this.#options.keepMillis;
+    return one.sinceMillis === null ? null : one.sinceMillis + keepMillis;
   }
 }
 

@@ -1,11 +1,15 @@
 /** Going back to the state from before a migration, without a cluster. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
 import { encodeConsent, type RollbackAnswer } from '../../../../src/apps/typed/format/rollback.ts';
+import { KeptStates } from '../../../../src/apps/typed/rollback/kept-states.ts';
 import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/index.ts';
 import type { RollbackBounds } from '../../../../src/machine.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
+import { ROOT } from '../../../harness/root.ts';
 import { Running, seen } from '../runtime/running.ts';
 import { till } from './till.ts';
 
@@ -64,7 +68,8 @@ test('the report names each loss, and outlives a restart', () => {
   second.call('tip', 7, 'key');
   second.call('pay', 600);
   second.call('remind');
-  const back = new Running(till(1), new Running(till(1), second));
+  const back = new Running(till(1, { keepMillis: 0 }), new Running(till(1), second));
+  pass(back, 1);
   assert.equal(cents(back), 501);
   assert.deepEqual(fates(back), [
     '1 add differs the old code differs in its result',
@@ -116,6 +121,20 @@ test('a state is kept for its time, and through the hold of a restore', () => {
   for (const one of [second, held]) pass(one, 1);
   assert.deepEqual([second, held, migrated({ keepMillis: 0 })].map(versions), [[], [1], []]);
   assert.throws(() => new Running(till(1), second), /no state is kept/);
+});
+
+test('kept states have their golden bytes', () => {
+  const second = migrated({ maxCalls: 2 });
+  pass(second, 0);
+  second.call('later', 50);
+  second.call('draw', '50', 'key');
+  second.call('pay', 1);
+  const back = new Running(till(2), new Running(till(3), second));
+  const pieces = Array.from(back.machine.snapshot!(), (piece) => Buffer.from(piece)).slice(2);
+  const kept = new KeptStates(till(2).definition.rollback);
+  kept.restore(() => pieces.shift()!);
+  const found = Array.from(kept.snapshot(), (piece) => Buffer.from(piece).toString('base64'));
+  assert.deepEqual(found, JSON.parse(readFileSync(join(ROOT, 'test/golden/machines/kept-states-v4.json'), 'utf8')));
 });
 
 test('further migrations leave the way back open, at once or in steps', () => {
