@@ -4,6 +4,7 @@ import ledger from './ledger.ts';
 
 const IN_FLIGHT = 512;
 const ACCOUNTS = 1000;
+const DEADLINE_MILLIS = 60_000;
 /** Counts, not seconds: the state grows with each hold, and a faster build must not get a larger one. */
 const HOLDS = { warmUp: 20_000, measured: 50_000 };
 
@@ -22,9 +23,9 @@ export async function holdMicros(): Promise<number> {
   const hold = (number: number) =>
     commands.hold(
       { id: `hold-${number}`, account: `account-${number % ACCOUNTS}`, cents: 5 },
-      { idempotencyKey: `order-${number}` },
+      { idempotencyKey: `order-${number}`, deadlineMillis: DEADLINE_MILLIS },
     );
-  await callMany(ACCOUNTS, (position) => commands.open(`account-${position}`));
+  await callMany(ACCOUNTS, (position) => commands.open(`account-${position}`, { deadlineMillis: DEADLINE_MILLIS }));
   await callMany(HOLDS.warmUp, hold);
   const before = process.cpuUsage();
   await callMany(HOLDS.measured, (position) => hold(HOLDS.warmUp + position));
