@@ -64,7 +64,7 @@ export type {
   ProposeOptions,
 } from './node/client/log-service.ts';
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';

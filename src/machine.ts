@@ -39,4 +39,4 @@ export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
 export type { StatePage } from './apps/typed/format/state.ts';
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

@@ -13,7 +13,6 @@ export type {
   BatchKind,
   BulkKind,
   Index,
-  MachineCode,
   PackRange,
   RestoreMark,
   SnapshotBase,
@@ -30,7 +29,7 @@ export type {
   LogService,
   ProposeOptions,
 } from './node/client/log-service.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
 export type { PackLimits } from './node/worker/proposals/open-pack.ts';
 export type {

@@ -22,6 +22,14 @@ export interface EntryContext {
   random(): number;
 }
 
+/** What new code is told when it takes over the state. */
+export interface CodeChange {
+  /** The code that has run so far. */
+  readonly from: MachineCode;
+  /** Starts `machine.runDeadlineMillis` anew. For a bounded number of steps, each of which is like a command. */
+  progressed(): void;
+}
+
 export interface StateMachine {
   /**
    * Applies one committed command, valid only during the call, and returns its result, if any. A thrown error becomes
@@ -43,9 +51,9 @@ export interface StateMachine {
   /**
    * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded. From
    * then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
-   * At a change of code, `from` is the code that hands the state over.
+   * `change` is given only at a change of code.
    */
-  restore?(pieces: Iterable<Uint8Array>, from?: MachineCode): void;
+  restore?(pieces: Iterable<Uint8Array>, change?: CodeChange): void;
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
    * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their

@@ -6,7 +6,6 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
-import type { MachineCode } from '../../core/types.ts';
 import { bodyAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
@@ -14,7 +13,7 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { EntryContext, StateMachine } from './contract.ts';
+import type { CodeChange, EntryContext, StateMachine } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
@@ -171,12 +170,12 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: StateMachine, isFirst = false, from?: MachineCode): void {
+  swap(machine: StateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
-      machine.restore(pieces.rest(), from);
+      machine.restore(pieces.rest(), change);
       pieces.end();
     }
     this.#machine = machine;

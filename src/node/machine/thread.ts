@@ -205,7 +205,9 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   if (typeof next === 'string') return outcomeOf(next);
   try {
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
-    machine.swap(next, task.isFirst, task.from);
+    let steps = 0;
+    machine.swap(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
+    crashLocation.end();
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }

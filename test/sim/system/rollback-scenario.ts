@@ -66,7 +66,7 @@ export async function rollback(world: World): Promise<void> {
     demand(await world.until(60_000, async () => (await version()) === 2, 500), PROGRESS, () => 'no migration');
   };
   /** An operator repeats what a fault has interrupted. Null if it is refused. */
-  const insist = async (call: () => Promise<RollbackReport>): Promise<RollbackReport | null> => {
+  const retry = async (call: () => Promise<RollbackReport>): Promise<RollbackReport | null> => {
     for (let left = 20; ; left--) {
       try {
         return await call();
@@ -89,19 +89,19 @@ export async function rollback(world: World): Promise<void> {
   await disturb(scene);
   await rebuildFromSnapshot(scene);
 
-  const stale = await insist(() => planRollback(1, where));
+  const stale = await retry(() => planRollback(1, where));
   demand(stale !== null, 'rollback-loses', () => 'the state is not kept');
   await commands.tip!(undefined, LONG);
-  await insist(() => rollBack(stale!, where));
+  await retry(() => rollBack(stale!, where));
   demand((await version()) === 2, 'rollback-untold', () => 'a call is lost that the plan did not name');
   restartWith(1);
   await world.until(20_000, () => leaderOf(cluster)?.deploy?.refusal != null);
   demand((await version()) === 2, 'rollback-untold', () => 'a stale image has undone the migration');
   restartWith(2);
 
-  const plan = await insist(() => planRollback(1, where));
+  const plan = await retry(() => planRollback(1, where));
   const fault = world.sleep(random.skewed(1, 1000)).then(() => disturb(scene));
-  const done = await insist(() => rollBack(plan!, where));
+  const done = await retry(() => rollBack(plan!, where));
   await fault;
   const losses = done?.calls.map(({ name, fate }) => `${name} ${fate}`).join();
   demand(losses === 'tip lost', 'rollback-loses', () => `the report has ${losses}`);
@@ -119,7 +119,7 @@ export async function rollback(world: World): Promise<void> {
 
   await migrate(2000);
   await world.sleep(4000);
-  demand((await insist(() => planRollback(1, where))) === null, 'never-expires', () => 'the old state is still kept');
+  demand((await retry(() => planRollback(1, where))) === null, 'never-expires', () => 'the old state is still kept');
 }
 
 const inRollback = { scenario: 'rollback', seed: 1 } as const;

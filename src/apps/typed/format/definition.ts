@@ -134,8 +134,8 @@ export interface RollbackBounds {
    */
   readonly keepMillis?: number;
   /**
-   * So many later commands and timers are recorded, or 256 bytes for each; a rollback loses further ones. Their replay must end
-   * within the worker's `machine.runDeadlineMillis`. At most 8,000,000.
+   * So many later commands and timers are recorded, or 256 bytes for each; a rollback loses further ones. Writes wait
+   * while it replays them. At most 8,000,000.
    * @defaultValue 100,000
    */
   readonly maxCalls?: number;

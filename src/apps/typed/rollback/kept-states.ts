@@ -128,7 +128,7 @@ export class KeptStates {
 
   /** Called before a run. Null unless it is to be recorded. */
   trace(entry: Entry): Trace | null {
-    return this.#hasRoom ? new Trace(entry) : null;
+    return this.#isRecording ? new Trace(entry) : null;
   }
 
   /** Called after a run that has taken effect. */
@@ -143,7 +143,7 @@ export class KeptStates {
 
   record(run: Run): void {
     const newest = this.#states.at(-1);
-    if (this.#hasRoom) newest?.addRun(RUN.encode(run));
+    if (this.#isRecording) newest?.addRun(RUN.encode(run));
     else newest?.count(run.name);
   }
 
@@ -224,7 +224,7 @@ export class KeptStates {
     }
   }
 
-  get #hasRoom(): boolean {
+  get #isRecording(): boolean {
     const newest = this.#states.at(-1);
     if (newest === undefined || newest.unrecorded.size > 0) return false;
     const { maxCalls } = this.#options;

@@ -28,12 +28,12 @@ const FIELDS = [
 const DAY_MILLIS = 24 * 60 * 60 * 1000;
 const BOUNDS = {
   idempotency: {
-    keepMillis: { min: 1, usual: DAY_MILLIS, max: 2 ** 45 },
-    maxKeys: { min: 1, usual: 1_000_000, max: 8_000_000 },
+    keepMillis: { min: 1, defaultValue: DAY_MILLIS, max: 2 ** 45 },
+    maxKeys: { min: 1, defaultValue: 1_000_000, max: 8_000_000 },
   },
   rollback: {
-    keepMillis: { min: 0, usual: DAY_MILLIS, max: 2 ** 45 },
-    maxCalls: { min: 1, usual: 100_000, max: 8_000_000 },
+    keepMillis: { min: 0, defaultValue: DAY_MILLIS, max: 2 ** 45 },
+    maxCalls: { min: 1, defaultValue: 100_000, max: 8_000_000 },
   },
 };
 const MAX_VERSION = 2 ** 31;
@@ -114,8 +114,8 @@ function eventsOf(given: unknown): EventSchemas {
 
 function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
   const fields = fieldsOf(given, `\`${section}\``, Object.keys(BOUNDS[section]));
-  const bounds = Object.entries(BOUNDS[section]).map(([key, { min, usual, max }]) => {
-    const value = fields[key] ?? usual;
+  const bounds = Object.entries(BOUNDS[section]).map(([key, { min, defaultValue, max }]) => {
+    const value = fields[key] ?? defaultValue;
     checkInteger(value, `${section}.${key}`, max, min);
     return [key, value];
   });

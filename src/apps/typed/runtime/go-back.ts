@@ -2,7 +2,7 @@
  * Old code takes the state from before a migration, and runs on it again what has taken effect since. It must change nothing
  * else: events, timers and idempotency keys are what others have seen, or were promised, so they stay as they are.
  */
-import { Entry, formatCounted } from '../../../service.ts';
+import { type CodeChange, Entry, formatCounted } from '../../../service.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
@@ -44,6 +44,7 @@ export function goBack(
   past: Past,
   kept: KeptStates,
   pending: Iterable<Timer>,
+  change?: CodeChange,
 ): void {
   const groups = new Map<string, RollbackGroup>();
   const tally = (name: string, verdict: Verdict, count = 1): void => {
@@ -52,6 +53,7 @@ export function goBack(
   };
   const calls: RollbackCall<Uint8Array>[] = [];
   for (const run of past.runs) {
+    change?.progressed();
     const { name, index, key, input } = run;
     const verdict = replay(definition, past.store, run);
     tally(name, verdict);

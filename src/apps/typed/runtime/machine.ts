@@ -3,9 +3,9 @@
  * the lower kinds on to its named logs.
  */
 import {
+  type CodeChange,
   Entry,
   type EntryContext,
-  type MachineCode,
   type RestoreMark,
   type StateMachine,
   textOf,
@@ -103,8 +103,8 @@ export class TypedMachine implements StateMachine {
     return this.#parts.snapshot();
   }
 
-  restore(pieces: Iterable<Uint8Array>, from?: MachineCode): void {
-    this.#parts.restore(pieces, from);
+  restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
+    this.#parts.restore(pieces, change);
     this.#hasApplied = true;
   }
 

@@ -4,7 +4,7 @@
  * The pieces of kept states, keys, timers, named logs and the store follow in this order.
  */
 import { hash } from 'node:crypto';
-import { ByteReader, ByteWriter, type MachineCode, u32At } from '../../../service.ts';
+import { ByteReader, ByteWriter, type CodeChange, u32At } from '../../../service.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
@@ -71,7 +71,7 @@ export class Parts {
   }
 
   /** Throws, with the remedy, if this code cannot take the state. */
-  restore(pieces: Iterable<Uint8Array>, from?: MachineCode): void {
+  restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();
     // Without `return`, so that no part can end the pieces of the next.
     const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
@@ -89,11 +89,11 @@ export class Parts {
     this.logs.restore(rest);
     this.events.declare();
     const found = { store: Store.restore(rest), version, fields };
-    if (version < this.#definition.version) this.kept.keep(found, from ?? null);
+    if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
     const past = version > this.#definition.version ? pastOf(this.#definition, version, this.kept) : null;
     const adopted = adopt(past ?? found, this.#definition, this.#fields);
     if (past !== null)
-      goBack(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending());
+      goBack(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending(), change);
     this.store = adopted.store;
     this.misfit = adopted.misfit;
   }

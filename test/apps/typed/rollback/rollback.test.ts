@@ -98,6 +98,14 @@ test('old code needs a plan once a call has followed the migration, and no loss 
   assert.throws(() => tried(encodeConsent(plan)), /the plan lacks 1 call of pay \(lost/);
 });
 
+test('each replayed call has a deadline of its own', (context) => {
+  const second = migrated();
+  for (const cents of [1, 2]) second.call('pay', cents);
+  const progressed = context.mock.fn();
+  till(1)(undefined).restore?.(second.machine.snapshot!(), { from: { file: 'till', hash: '' }, progressed });
+  assert.equal(progressed.mock.callCount(), 2);
+});
+
 test('calls beyond the bounds are counted as lost', () => {
   const second = migrated({ maxCalls: 2 });
   for (let left = 5; left > 0; left--) second.call('pay', 1);
