@@ -32,6 +32,7 @@ await Cluster.with(
         for (const server of [...cluster.scribes, ...cluster.workers]) {
           await cluster.process(server.id).stop();
           await ('directory' in server ? cluster.startScribe(server.id) : cluster.startWorker(server.id));
+          while (!('directory' in server) && !(await cluster.workerStatus(server.id))?.appliedIndex) await pause(200);
           for (const enough = told.length + 200; told.length < enough; ) await pause(50);
           console.log(`${server.id} runs ${node}; ${told.length} credits, the last of ${told.at(-1)?.coins} coins`);
         }

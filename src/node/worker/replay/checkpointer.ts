@@ -18,8 +18,17 @@ const CHECKPOINT_MILLIS = 1000;
 const FOLLOWERS_MILLIS = 500;
 /** Writes wait at most so long for the checkpoint before a transfer. */
 const TRANSFER_MILLIS = 1000;
-/** The same for the snapshot before a stop. Supervisors commonly kill after ten seconds. */
+/** The same for the snapshot before a stop. */
 const STOP_MILLIS = 8000;
+/** If nobody takes over then, the snapshot gets so much more. Supervisors commonly kill after 30 seconds. */
+const LAST_WORKER_MILLIS = 17_000;
+
+/** Resolves when `work` has ended, however it does, or after `millis`. */
+const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
+  new Promise((resolve) => {
+    const cancel = systemClock.setTimer(millis, resolve);
+    void work.then(cancel, cancel).then(resolve);
+  });
 
 interface CheckpointerOptions {
   /** True while the log is to stay as it is. */
@@ -37,6 +46,7 @@ export class Checkpointer implements DriverObserver {
   #turn: Promise<unknown> = Promise.resolve();
   #waiting: (() => void)[] = [];
   #holds = 0;
+  #lastSnapshot: Promise<Snapshot> | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, options: CheckpointerOptions) {
     this.#worker = worker;
@@ -80,7 +90,9 @@ export class Checkpointer implements DriverObserver {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
     const alike = await this.#followerOn(NODE_MAJOR);
     if (alike !== null && (await this.transferLeadership(alike))) return;
-    await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
+    this.#holds++; // for good: the snapshot is to have all that this worker has answered
+    const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
+    if (!isTransferred && this.#lastSnapshot !== null) await atMost(LAST_WORKER_MILLIS, this.#lastSnapshot);
   }
 
   get #leads(): boolean {
@@ -104,10 +116,7 @@ export class Checkpointer implements DriverObserver {
     const working = troubles.attempt(FAILING_JOB, 'it cannot leave its state to the next leader', async () => {
       if (await this.#until(() => driver.applied >= index)) await work();
     });
-    await new Promise<void>((resolve) => {
-      const cancel = systemClock.setTimer(millis, resolve);
-      void working.then(resolve, () => resolve()).finally(cancel);
-    });
+    await atMost(millis, working);
     const isTransferred = await driver.transferLeadership(to);
     this.#holds--;
     driver.step({ kind: 'tick' });
@@ -120,7 +129,8 @@ export class Checkpointer implements DriverObserver {
     if (!this.#isInCharge || this.#guard.changedAt === 0 || !host.canSnapshot) return;
     const [newest] = await listSnapshots(options.access, members.scribeAddresses, signal);
     if (followers().length === 0 && (newest?.snapshot.id.index ?? 0) >= this.#guard.changedAt) return;
-    const snapshot = await this.#options.takeSnapshot();
+    this.#lastSnapshot = this.#options.takeSnapshot();
+    const snapshot = await this.#lastSnapshot;
     if (snapshot !== null && followers().length > 0) await this.#log({ kind: 'snapshot', index: snapshot.id.index });
   }
 
