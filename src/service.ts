@@ -14,6 +14,7 @@ export type {
   BulkKind,
   Index,
   PackRange,
+  ReplayNote,
   RestoreMark,
   SnapshotBase,
   Swap,

@@ -11,7 +11,7 @@ import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import type coins from '../../node/machine/machines/coins.ts';
 
 const machine = join(import.meta.dirname, '../../node/machine/machines/coins.js');
-const PATIENT = { deadlineMillis: 120_000 };
+const LONG = { deadlineMillis: 120_000 };
 
 await Cluster.with(
   { scribes: 3, workers: 2, machine, flags: ['--election-timeout-millis', '2000'] },
@@ -22,8 +22,8 @@ await Cluster.with(
     let isWriting = true;
     const write = async (): Promise<void> => {
       for (; isWriting; await pause(20)) {
-        told.push(await commands.credit(5, PATIENT));
-        await assert.rejects(commands.parse('{"a":1,}', PATIENT), { code: 'COMMAND_FAILED' });
+        told.push(await commands.credit(5, LONG));
+        await assert.rejects(commands.parse('{"a":1,}', LONG), { code: 'COMMAND_FAILED' });
       }
     };
     const upgrade = async (): Promise<void> => {
@@ -41,7 +41,7 @@ await Cluster.with(
     };
     await Promise.all([upgrade(), ...Array.from({ length: 4 }, write)]);
 
-    const credits = await queries.credits(undefined, PATIENT);
+    const credits = await queries.credits(undefined, LONG);
     assert.equal(credits.length, told.length);
     for (const { position, coins } of told) assert.equal(credits[position], coins, `credit ${position}`);
     assert.ok(new Set(credits).size > 1, 'these versions compute alike, so the run shows nothing');

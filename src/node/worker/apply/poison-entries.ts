@@ -15,7 +15,7 @@ export class PoisonEntries {
   #maySkip = true;
   #isDiverged = false;
   /** For each skipped entry, the one that has ordered it. */
-  readonly #orders = new Map<Index, Index>();
+  readonly #skippedBy = new Map<Index, Index>();
 
   get skipped(): ReadonlySet<Index> {
     return this.#skipped;
@@ -51,7 +51,7 @@ export class PoisonEntries {
 
   /** The checkpoints from a skipped entry up to its order tell of a state that was given up. */
   voidsCheckpoint(index: Index): boolean {
-    for (const [skipped, order] of this.#orders) if (skipped <= index && index < order) return true;
+    for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
     return false;
   }
 
@@ -64,7 +64,7 @@ export class PoisonEntries {
   skip(index: Index, order = index + 1): boolean {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);
-    this.#orders.set(index, order);
+    this.#skippedBy.set(index, order);
     if (this.#stuckAt === index || (this.#isDiverged && this.voidsCheckpoint(this.#stuckAt ?? 0))) this.#stuckAt = null;
     return true;
   }
