@@ -27,8 +27,8 @@ export const TYPED_QUERY = {
   state: 220,
   probe: 221,
   timerProbes: 222,
-  rollback: 220,
-  consent: 221,
+  rollback: 230,
+  consent: 231,
 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */
