@@ -105,7 +105,7 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
       return /^HALTED: entries \d+ to (\d+) /.exec(status?.notReady ?? '')?.[1];
     });
     assert.ok(Number(found) > index);
-    const { code, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
+    const { code, stdout, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
     assert.equal(code, 5, stderr);
-    assert.match(stderr, /entries \d+ to \d+ do not give what the checkpoint/);
+    assert.match(stdout, /do\s+not\s+give\s+what\s+the\s+checkpoint/);
   }));

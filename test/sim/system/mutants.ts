@@ -61,7 +61,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'poison',
     caughtBy: 'apply-order',
     seed: 1,
-    patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'poison.stuckAt === index ||', replace: '' }],
+    patches: [{ file: 'node/worker/apply/admin-commands.js', find: '(poison.stuckAt ?? 0) >= index ||', replace: '' }],
   },
   {
     name: 'a worker that has stopped takes over from another one that has stopped',
