@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
 import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { bundleModule } from '../../../../src/node/machine/bundle.ts';
 import { MachineHost } from '../../../../src/node/machine/host.ts';
@@ -29,4 +30,8 @@ test('neither formatting nor comments nor the directory make other code', async 
 test('a module that reads the clock while it loads is refused', async () => {
   const module = moduleWith('export const started = Date.now();');
   await assert.rejects(MachineHost.start({ module }), { message: /Date\.now\(\).*top level.*\(m\.mjs:2\)/ });
+});
+
+test('no two commands, and no two queries, have the same kind', () => {
+  for (const kinds of [TYPED_COMMAND, TYPED_QUERY].map(Object.values)) assert.deepEqual([...new Set(kinds)], kinds);
 });
