@@ -84,15 +84,14 @@ test('a stop at any step before the handler uses up no delivery', async () => {
   }
 });
 
-test('records that cannot be read use up no delivery', async () => {
-  const { connect } = await withJobs(2);
-  let failures = 3;
-  const group = connect({ beforeRead: (kind) => kind === QUERY.read && failures-- > 0 && fail('STORE_FAILED') }).group(
-    'mail',
-  );
-  await assert.rejects(group.receive({ max: 2 }), { code: 'STORE_FAILED' });
-  assert.equal(await workOff(group), '1×1 2×1');
-});
+for (const code of ['STORE_FAILED', 'CORRUPT'] as const)
+  test(`records that cannot be read (${code}) use up no delivery`, async () => {
+    const { connect } = await withJobs(2);
+    let failures = 3;
+    const group = connect({ beforeRead: (kind) => kind === QUERY.read && failures-- > 0 && fail(code) }).group('mail');
+    await assert.rejects(group.receive({ max: 2 }), { code });
+    assert.equal(await workOff(group), '1×1 2×1');
+  });
 
 test('lost answers use up no delivery, and a lost acknowledgement is repeated', async () => {
   const { connect } = await withJobs(1);

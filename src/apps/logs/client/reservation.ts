@@ -81,7 +81,11 @@ export async function retry<T>(call: () => Promise<T>, givesUp: () => boolean): 
   return null;
 }
 
+/** A damaged pack is mended or put back, and `check` shows it meanwhile. */
 const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
-  !['CLOSED', 'FULL', 'BAD_FRAME', 'CORRUPT'].includes(error.code) &&
-  (error.retriable || error.outcome !== 'not-executed' || error.code.startsWith('DEADLINE_'));
+  !['CLOSED', 'FULL', 'BAD_FRAME'].includes(error.code) &&
+  (error.retriable ||
+    error.code === 'CORRUPT' ||
+    error.outcome !== 'not-executed' ||
+    error.code.startsWith('DEADLINE_'));
