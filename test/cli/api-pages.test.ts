@@ -22,7 +22,7 @@ const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
 import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
-import { serveStreams, startWorker, type StreamsPort } from 'scriptorium';
+import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';

@@ -20,22 +20,22 @@ const ABRIDGED = 'parts that end with "… more" are cut short; give their path 
 export const state = defineCommand({
   name: 'state',
   summary: 'print the live state of a typed state machine, or a part of it',
-  examples: ['accounts.ada', 'accounts --from 100 --limit 20'],
+  examples: ['accounts.ada', 'accounts --offset 100 --limit 20'],
   optionalOperand: 'path',
   options: {
     path: statePath({ description: 'Which part, like accounts.ada.holds[0] or users["a@b.org"].' }),
-    from: integer({ description: 'Entries to skip.', minimum: 0, maximum: 2 ** 30, defaultValue: 0 }),
+    offset: integer({ description: 'Entries to skip.', minimum: 0, maximum: 2 ** 30, defaultValue: 0 }),
     limit: integer({ description: 'Most entries to print.', minimum: 1, maximum: MAX_PAGE_ENTRIES, defaultValue: 100 }),
     ...clusterContacts,
     json,
   },
   async run(settings) {
-    const { path, from, limit } = settings;
+    const { path, offset: from, limit } = settings;
     await using client = await connectTo(settings, 'which was not made by defineMachine, so its state cannot be shown');
     const page = await readState(client, { path, from, limit, deadlineMillis: DEADLINE_MILLIS });
     print(settings.json ? valueToJson(page) : valueToJson(page.value, process.stdout.isTTY ? 2 : 0));
     if (settings.json) return EXIT.done;
-    if (page.next !== null) note(`${page.next - from} of ${page.size}; the next page is --from ${page.next}`);
+    if (page.next !== null) note(`${page.next - from} of ${page.size}; the next page is --offset ${page.next}`);
     if (page.isAbridged) note(ABRIDGED);
     return EXIT.done;
   },

@@ -25,7 +25,7 @@ test('`call` runs commands and queries, watches, and tells its failures apart; `
     call('hodl'),
     scriptorium('state', '--limit', '2', ...place),
   ]);
-  assert.deepEqual([state.stdout, state.stderr], ['{"count":1,"notes":[]}\n', '2 of 3; the next page is --from 2\n']);
+  assert.deepEqual([state.stdout, state.stderr], ['{"count":1,"notes":[]}\n', '2 of 3; the next page is --offset 2\n']);
   assert.deepEqual([repeated.code, repeated.stdout], [0, '1\n']);
   const printed = { names: { a: '1' }, pairs: [[1, ['x']]], at: '1970-01-01T00:00:00.000Z', bytes: 'aGk=' };
   assert.deepEqual(JSON.parse(kinds.stdout), printed);
