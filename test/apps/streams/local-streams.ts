@@ -1,9 +1,7 @@
 /** Durable Streams without a cluster: a real port and the real handlers, over named logs in this process. */
 import type { TestContext } from 'node:test';
 import type { Handler } from '../../../src/apps/streams/http/exchange.ts';
-import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';
 import { StreamsHandler } from '../../../src/apps/streams/server.ts';
-import type { StateMachineFactory } from '../../../src/machine.ts';
 import { LocalLogs } from '../logs/local-logs.ts';
 import { openHttp } from './http/ports.ts';
 
@@ -17,17 +15,13 @@ export const producer = (epoch: number, sequence: number, id = 'p') => ({
   'producer-seq': String(sequence),
 });
 
-export async function localStreams(
-  context: TestContext,
-  options: Partial<HttpPortOptions> = {},
-  machine?: StateMachineFactory,
-) {
-  const local = new LocalLogs(machine);
+export async function localStreams(context: TestContext) {
+  const local = new LocalLogs();
   local.now = Date.now();
   const handler: Handler = new StreamsHandler(local.service);
   const port = await openHttp(
     context,
-    options,
+    {},
     (exchange) => handler.handle(exchange),
     () => handler.close(),
   );
@@ -39,5 +33,5 @@ export async function localStreams(
     const header = (wanted: string): string => response.headers.get(wanted) ?? '';
     return { status, header, offset: header('stream-next-offset'), text: await response.text() };
   };
-  return { local, handler, port, url, ask };
+  return { local, handler, url, ask };
 }

@@ -3,7 +3,6 @@ import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
 
 export interface RequestHead {
-  readonly isHttp10: boolean;
   readonly method: string;
   readonly path: string;
   readonly query: string;
@@ -12,11 +11,9 @@ export interface RequestHead {
 
 /** The library's side of one request. Nothing is called after the response is complete or the connection is lost. */
 export interface Responder {
-  /** See `Exchange`. */
-  readonly needsLength: boolean;
   /** `body` is null if the response has none by definition. `isLast`: the connection ends after it. */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void;
-  begin(status: number, headers: ResponseHeaders, length: number | undefined): void;
+  begin(status: number, headers: ResponseHeaders): void;
   write(chunk: Uint8Array | string): boolean;
   end(): void;
   destroy(): void;

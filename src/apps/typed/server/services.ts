@@ -1,19 +1,12 @@
-/** The services for the queries and the timers of a typed state machine. */
+/** The two services of a typed state machine besides its named logs. */
 
 import { createHash } from 'node:crypto';
-import {
-  type Caller,
-  FULL_SHARE,
-  randomHex,
-  ScriptoriumError,
-  type Service,
-  type WorkerContext,
-} from '../../../service.ts';
+import { type Caller, FULL_SHARE, randomHex, type Service, type WorkerContext } from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
-import { TYPED_QUERY } from '../format/calls.ts';
+import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
-import { type TimersReport, timersStatus } from '../timers/status.ts';
+import { type TimerFigures, timersStatus } from '../timers/status.ts';
 
 /** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
@@ -22,19 +15,19 @@ const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
-/** A probe runs a command's handler, which on the state that serves only the log may do. */
-const isForTrials = (query: Uint8Array): boolean =>
-  query[0] === TYPED_QUERY.probe || query[0] === TYPED_QUERY.timerProbes;
-const onlyForTrials = (): Error => new ScriptoriumError('BAD_OPTION', 'only the trial of a deploy asks this query');
-
-/** Answers watched queries. Its report says whether the state may have changed. */
-export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
+/** Answers the queries that need more, or less, than a linearizable read. Its report says whether the state may have changed. */
+export function queriesService(worker: Pick<WorkerContext, 'read' | 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
+  // Inputs that pass are checked again when they are applied, so they need no quorum here. A refusal is final, so it must not
+  // come from code that a deploy has replaced.
+  const check = async (query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> => {
+    const answer = await worker.readApplied(query);
+    return haveAllPassed(answer) ? answer : await worker.read(query, timeoutMillis);
+  };
   return {
     read(query, caller) {
-      if (isForTrials(query)) return Promise.reject(onlyForTrials());
       if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
-      return null;
+      return query[0] === TYPED_QUERY.check ? check(query, caller.timeoutMillis) : null;
     },
     applied(hasChanged) {
       if (hasChanged === true) watched.applied();
@@ -48,7 +41,7 @@ export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readAppl
  * entries for one timer, do no harm.
  */
 export function timersService(worker: WorkerContext): Service {
-  let timers: TimersReport | undefined;
+  let timers: TimerFigures | undefined;
   let hasBacklog = false;
   let failure: string | null = null;
   const fire = async (): Promise<void> => {
@@ -62,10 +55,9 @@ export function timersService(worker: WorkerContext): Service {
     failure = null;
   };
   return {
-    applied(report: TimersReport | undefined) {
+    applied(report: TimerFigures | undefined) {
       timers = report;
-      // The entry that commits a pack brings the next report.
-      worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
+      worker.wakeAt(timers?.nextMillis ?? null);
     },
     wake: () =>
       fire().catch((error: Error) => {
@@ -74,11 +66,9 @@ export function timersService(worker: WorkerContext): Service {
       }),
     status() {
       if (timers === undefined) return undefined;
-      const { mustWait, ...figures } = timers;
-      const { nextMillis } = figures;
-      const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
+      const { nextMillis } = timers;
       const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return timersStatus({ ...figures, lateMillis, firingError: lateMillis > 0 ? why : null }, worker.isLeader());
+      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null }, worker.isLeader());
     },
   };
 }
@@ -144,7 +134,6 @@ class WatchedQueries {
 
   /** Linearizable, so a caller that asks one request after the other never goes back in time, whichever workers answer. */
   async read({ query, knownHash, waitMillis }: WatchRequest, caller: Caller): Promise<Uint8Array> {
-    if (isForTrials(query)) throw onlyForTrials();
     const key = hashOf(query);
     let shared: SharedQuery | undefined;
     try {

@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer';
-import { keepShape } from '../../../service.ts';
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,
@@ -10,7 +9,6 @@ import {
   TAG,
 } from './format.ts';
 import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
-import { nameAt, SHORT_TEXT, shortAsciiAt } from './text.ts';
 
 const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
 const FLOAT = new DataView(new ArrayBuffer(8));
@@ -41,27 +39,25 @@ export class ValueReader {
 
   value(depth = 0): unknown {
     const tag = this.#tag();
-    if (tag < TAG.date || tag > TAG.buffer) return this.#primitive(tag);
+    if (tag < TAG.date || tag > TAG.set) return this.#primitive(tag);
     if (--this.#objectsLeft < 0) throw malformed('too many objects');
     if (tag === TAG.date) return this.#date();
     if (tag === TAG.bytes) return new Uint8Array(this.#sized());
-    if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
     if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
     const count = this.#count();
     if (count > MAX_ENTRIES) throw malformed('too many entries');
-    if (tag === TAG.object) return this.#object({}, count, depth + 1);
-    if (tag === TAG.dictionary) return this.#object(Object.create(null), count, depth + 1);
+    if (tag === TAG.object) return this.#object(count, depth + 1);
     if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
     const items: unknown[] = [];
     while (items.length < count) items.push(this.value(depth + 1));
     return items;
   }
 
-  #object(object: Record<string, unknown>, count: number, depth: number): object {
+  #object(count: number, depth: number): object {
+    const object: Record<string, unknown> = {};
     let lastIndex = -1;
     for (let done = 0; done < count; done++) {
-      const tag = this.#tag();
-      const key = tag === TAG.utf8 ? this.#utf8(true) : this.#primitive(tag);
+      const key = this.#primitive(this.#tag());
       if (typeof key !== 'string') throw malformed('a key that is no string');
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
@@ -114,7 +110,7 @@ export class ValueReader {
         return value;
       }
       case TAG.utf8:
-        return this.#utf8(false);
+        return this.#utf8();
       case TAG.utf16: {
         const bytes = this.#sized();
         const text = bytes.toString('utf16le');
@@ -133,13 +129,17 @@ export class ValueReader {
     }
   }
 
-  #utf8(isName: boolean): string {
+  #utf8(): string {
     const start = this.#at;
     const length = this.#byte();
-    if (length <= SHORT_TEXT && length <= this.#bytes.length - this.#at) {
-      const text = isName ? nameAt(this.#bytes, this.#at, length) : shortAsciiAt(this.#bytes, this.#at, length);
-      this.#at += length;
-      if (text !== undefined) return text;
+    // For a short ASCII text, this loop is faster than a call into Node.js.
+    if (length <= 12) {
+      let text = '';
+      for (let code = 0; text.length < length; text += String.fromCharCode(code)) {
+        code = this.#byte();
+        if (code > 127) break;
+      }
+      if (text.length === length) return text;
     }
     this.#at = start;
     const bytes = this.#sized();
@@ -179,7 +179,6 @@ export class ValueReader {
   }
 
   #tag(): number {
-    if (this.#at < this.#bytes.length) return this.#bytes[this.#at++]!;
     this.#hasMore();
     return this.#byte();
   }
@@ -199,8 +198,6 @@ export class ValueReader {
     return true;
   }
 }
-
-keepShape(new ValueReader(new Uint8Array(0), 0));
 
 /** The value that `encodeValue` was given, as new native objects. For any other bytes it throws `MalformedValue`. */
 export function decodeValue(bytes: Uint8Array): unknown {

@@ -4,7 +4,7 @@
  */
 
 import { addBytes, addItem, addTerm, type Hashed, TERM } from './hash.ts';
-import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
+import { type ContainerKind, isIndex, type Primitive } from './kinds.ts';
 
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
 export type Stored = Primitive | Leaf | List | Table;
@@ -24,7 +24,6 @@ export class Leaf implements Hashed {
     this.value = copyOf(value);
     if (this.value instanceof Uint8Array) addBytes(this, this.value);
     else addTerm(this, 1, TERM.is, 'date', this.value.getTime());
-    if (Buffer.isBuffer(value)) addTerm(this, 1, TERM.is, 'buffer', 0);
   }
 
   get changed(): boolean {
@@ -35,12 +34,8 @@ export class Leaf implements Hashed {
   }
 }
 
-export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
-  if (!(value instanceof Uint8Array)) return new Date(value.getTime());
-  const bytes = new Uint8Array(value);
-  // Not from Node's pool, whose other content would show through `buffer`.
-  return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
-}
+export const copyOf = (value: Date | Uint8Array) =>
+  value instanceof Uint8Array ? new Uint8Array(value) : new Date(value.getTime());
 
 export abstract class Container implements Hashed {
   high = 0;
@@ -92,15 +87,19 @@ export class List extends Container {
   }
 }
 
-/** No class: V8 learns that the objects of a literal live long, and then makes them where it need not move them. */
-export interface Entry {
+export class Entry {
   readonly key: Primitive;
   value: unknown;
-  previous: Entry | undefined;
-  next: Entry | undefined;
-  linked: boolean;
+  previous: Entry | undefined = undefined;
+  next: Entry | undefined = undefined;
+  linked = false;
   /** True while the running transaction has taken its term out of the table's hash. */
-  open: boolean;
+  open = false;
+
+  constructor(key: Primitive, value: unknown) {
+    this.key = key;
+    this.value = value;
+  }
 }
 
 /** Up to this size, a table is searched entry by entry, which saves most objects the memory of an index. */
@@ -143,7 +142,7 @@ export class Table extends Container {
 
   /** A new entry for `link`, which leaves the term of its value to the caller. */
   entryFor(key: Primitive, value: unknown): Entry {
-    const entry: Entry = { key, value, previous: undefined, next: undefined, linked: false, open: false };
+    const entry = new Entry(key, value);
     if (this.#isOrdered(entry)) entry.previous = this.#last;
     else entry.next = this.first;
     return entry;
@@ -192,7 +191,7 @@ export class Table extends Container {
 
   /** When an object got a key like "7" cannot be observed. Such entries are kept in front, and their order is not hashed. */
   #isOrdered(entry: Entry): boolean {
-    return !hasProperties(this.kind) || !isIndex(entry.key as string);
+    return this.kind !== 'object' || !isIndex(entry.key as string);
   }
 
   #join(left: Entry | undefined, right: Entry | undefined): void {

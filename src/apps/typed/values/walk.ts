@@ -20,8 +20,7 @@ import { Container, Leaf, List, NODE, type Table } from './nodes.ts';
 
 /** The node behind a draft; any other object is returned as it is. */
 export function unwrap(value: object): object {
-  const node = (value as { [NODE]?: Container })[NODE];
-  return node !== undefined && types.isProxy(value) ? node : value;
+  return (types.isProxy(value) && (value as { [NODE]?: Container })[NODE]) || value;
 }
 
 /** Visits the entries of a native container or a node in order; a Set's have no value. */

@@ -12,8 +12,7 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
 
-export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
-  const { options, driver, peers, followers, troubles } = worker;
+export function watchLeaderZone({ options, driver, peers, followers, troubles }: RunningWorker): PeriodicTask {
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
   const successor = (it: WorkerStatus): Successor => ({
@@ -31,7 +30,7 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
     if (chosen === null) return;
     const to = statuses.find(({ incarnation }) => incarnation === chosen)?.workerId;
     log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
-    await worker.transferLeadership(chosen);
+    await driver.transferLeadership(chosen);
   };
   return periodicJob(troubles, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
 }

@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';
 import { isRefusal } from '../../../../src/apps/typed/format/refusal.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../../src/base/errors.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../../../src/base/errors.ts';
 import { localShop } from './local-shop.ts';
 
 const NOT_SENT = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' };
 
-/** Holds back the next answer until the result is called, which can make it fail. */
-function holdNext(network: ReturnType<typeof localShop>['network']): (error?: Error) => void {
-  let release!: (error?: Error) => void;
-  const held = new Promise<void>((resolve, reject) => {
-    release = (error) => (error === undefined ? resolve() : reject(error));
+/** Holds back the next answer until the result is called. */
+function holdNext(network: ReturnType<typeof localShop>['network']): () => void {
+  let release!: () => void;
+  const held = new Promise<void>((resolve) => {
+    release = resolve;
   });
   network.deliver = () => {
     network.deliver = () => {};
@@ -21,7 +21,7 @@ function holdNext(network: ReturnType<typeof localShop>['network']): (error?: Er
   return release;
 }
 
-test('calls that wait together are one entry, and each has its own outcome', async () => {
+test('calls that wait together are one entry, each has its own outcome, and invalid input is not in it', async () => {
   const { commands, queries, log } = localShop();
   const [held, taken, invalid, failed, ticked] = await Promise.all(
     [
@@ -44,11 +44,12 @@ test('calls that wait together are one entry, and each has its own outcome', asy
     message: /a bug/,
   });
   assert.equal(log.length, 1);
+  assert.ok(!Buffer.concat(log).includes('mallory'));
   assert.equal(await queries.holder('A1'), 'ann');
 });
 
-test('mistakes do not compile, and in JavaScript they reject and change nothing', async () => {
-  const { commands, queries, watch } = localShop();
+test('mistakes do not compile, and in JavaScript they reject and log nothing', async () => {
+  const { commands, queries, watch, log } = localShop();
   const [invalid, bad] = [{ code: 'INVALID_INPUT' }, { code: 'BAD_OPTION' }];
   // @ts-expect-error: the input is missing
   await assert.rejects(commands.note(), invalid);
@@ -67,17 +68,17 @@ test('mistakes do not compile, and in JavaScript they reject and change nothing'
   for (const idempotencyKey of ['', '\ud800', 'é'.repeat(128)])
     await assert.rejects(commands.tick(undefined, { idempotencyKey }), bad);
   await assert.rejects(commands.note('x'.repeat(2 ** 20)), { code: 'TOO_LARGE', outcome: 'not-executed' });
-  assert.deepEqual(await queries.notes(), []);
+  assert.deepEqual(log, []);
   // @ts-expect-error: the result is a number
   const count: string = await queries.count();
   assert.equal(count, 0);
   assert.equal(await Promise.resolve(commands), commands);
 });
 
-test('after its first call, a client sends nothing but commands', async () => {
+test('a command without input is checked once', async () => {
   const { commands, counts } = localShop();
-  for (const count of [1, 2, 3]) assert.equal(await commands.note('a'), count);
-  assert.deepEqual([counts.descriptions, counts.evaluations], [1, 0]);
+  for (const count of [1, 2, 3]) assert.equal(await commands.tick(), count);
+  assert.equal(counts.checks, 1);
 });
 
 test('a key makes a call take effect once, also from another client', async () => {
@@ -87,7 +88,7 @@ test('a key makes a call take effect once, also from another client', async () =
   await assert.rejects(commands.note('b', { idempotencyKey: 'k' }), { code: 'BAD_OPTION', outcome: 'not-executed' });
 });
 
-test('the first commands keep their order when the answers that they wait for overtake each other', async () => {
+test('commands keep their order when their checks overtake each other', async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
   const notes = Array.from({ length: 1000 }, (_, at) => String(at));
@@ -98,14 +99,18 @@ test('the first commands keep their order when the answers that they wait for ov
   assert.deepEqual(await queries.notes(), notes);
 });
 
-test('a first call that ends while it waits is never sent, and holds up no other', async () => {
+test('a call that ends while it waits for a check is never sent, and holds up no other', async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
-  const late = assert.rejects(commands.note('late'), NOT_SENT);
-  await new Promise(setImmediate);
-  release(new ScriptoriumError('DEADLINE_EXCEEDED', 'no answer'));
+  const stop = new AbortController();
+  const aborted = assert.rejects(commands.note('aborted', { signal: stop.signal }), NOT_SENT);
+  const late = assert.rejects(commands.note('late', { deadlineMillis: 1 }), NOT_SENT);
+  const kept = commands.note('kept', { deadlineMillis: 60_000 });
   await late;
-  await commands.note('kept');
+  stop.abort();
+  await Promise.all([aborted, kept]);
+  release();
+  await assert.rejects(commands.note('after', { signal: stop.signal }), NOT_SENT);
   assert.deepEqual(await queries.notes(), ['kept']);
 });
 

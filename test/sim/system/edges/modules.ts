@@ -63,18 +63,15 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/ambient.js': () => ({
       guardAmbient() {},
-      timeless: (_what: string, work: () => unknown) => work(),
+      replace() {},
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
-      refusalSince: () => null,
-      placeOf() {},
+      framesOf: () => [],
     }),
-    'scriptorium/machine': () => owner.load('machine.js'),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
     'node:crypto': () => ({
       createHash: crypto.createHash,
-      hash: crypto.hash,
       createHmac: crypto.createHmac,
       timingSafeEqual: crypto.timingSafeEqual,
       randomBytes,
@@ -118,9 +115,6 @@ export function modulesFor(owner: Process): (name: string) => unknown {
   };
 }
 
-/** Runs the module of a state machine, which ends with its default export, and may require `scriptorium/machine`. */
+/** Runs the module of a state machine, which has one statement: its default export. */
 const evaluate = (text: string, thread: Process): unknown =>
-  new Function('process', 'require', text.replace('export default', 'return'))(
-    { title: thread.name, version: String(thread.nodeMajor), exit: () => thread.kill() },
-    () => thread.load('machine.js'),
-  );
+  new Function('process', text.replace('export default', 'return'))({ title: thread.name, exit: () => thread.kill() });
