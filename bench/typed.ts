@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- typed [ROUNDS [PART …]]`: what a typed state machine costs. The parts are counter, timers, map and apply.
- * Each line compares two figures of this run. Ends with 1 if a line misses its target.
+ * `npm run bench -- typed [ROUNDS [PART …]]`: what a typed state machine costs. The parts are counter, hold, timers, map and apply.
+ * A target compares two figures of this run. Ends with 1 if a line misses its target.
  */
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
@@ -14,6 +14,7 @@ import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
 import { runLoad } from '../src/tools/load/load.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
+import { holdMicros } from './typed/hold.ts';
 import machine, { keyOf, SHAPES, type Shape } from './typed/machine.ts';
 
 const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 1.5, warmupSeconds: 0.5 };
@@ -63,7 +64,15 @@ async function counters(bytes: Client, typed: Client): Promise<void> {
     throughputOf(() => bytes.propose(one)),
     throughputOf(() => commands.add(1)),
   );
-  report(`counter: ${base}/s with bytes, ${other}/s typed, ${ratio.toFixed(2)} × (target: at least 0.5)`, ratio >= 0.5);
+  report(
+    `counter: ${base}/s with bytes, ${other}/s typed, ${ratio.toFixed(2)} × (target: at least 0.75)`,
+    ratio >= 0.75,
+  );
+}
+
+async function holds(): Promise<void> {
+  const [micros = []] = await inTurn([holdMicros], { rounds }, (measure) => measure());
+  console.log(`hold with a key, a timer and an event: ${median(micros)!.toFixed(0)} µs of CPU in a test cluster`);
 }
 
 const fillsOf = (shape: Shape, size: number) =>
@@ -133,6 +142,7 @@ const PARTS: Record<string, () => Promise<void>> = {
     withCluster('../test/node/machine/machines/counter.js', (bytes) =>
       withCluster(TYPED, (typed) => counters(bytes, typed)),
     ),
+  hold: holds,
   timers: () => withCluster(TYPED, idleTimers),
   map: () => withCluster(TYPED, (small) => withCluster(TYPED, (large) => sizesInCluster(small, large))),
   apply: sizesInApply,

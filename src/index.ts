@@ -6,6 +6,7 @@
 export type { GroupStatus } from './apps/logs/format/groups.ts';
 export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/status.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
+export type { RollbackCall, RollbackFate, RollbackGroup, RollbackReport } from './apps/typed/format/rollback.ts';
 export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
 export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
 export type { Clock } from './base/clock.ts';
@@ -63,7 +64,7 @@ export type {
   ProposeOptions,
 } from './node/client/log-service.ts';
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
@@ -90,6 +91,7 @@ export {
   readClusterFile,
   writeClusterFile,
 } from './ops/operator/files/cluster-file.ts';
+export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
 export { type StartWorkerOptions, startWorker, WorkerNode, type WorkerNodeOptions } from './start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/client-protocol.ts';

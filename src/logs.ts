@@ -3,7 +3,14 @@
  * @packageDocumentation
  */
 
-export type { ConsumeOptions, ConsumerGroup, GroupOptions, ReceiveOptions } from './apps/logs/client/consumer-group.ts';
+export type {
+  ConsumeOptions,
+  ConsumerGroup,
+  GroupOptions,
+  ReceiveOptions,
+  Retried,
+} from './apps/logs/client/consumer-group.ts';
+export type { Decoder, RecordOf } from './apps/logs/client/decoder.ts';
 export type { Message, ReleaseOptions } from './apps/logs/client/message.ts';
 export type {
   AppendOptions,
@@ -15,6 +22,7 @@ export type {
 export { type ListOptions, NamedLogs } from './apps/logs/client/named-logs.ts';
 export type { NamedRecord, PrefixFollowOptions } from './apps/logs/client/prefix-follower.ts';
 export type { LogsOptions } from './apps/logs/client/sender.ts';
+export type { WorkOptions } from './apps/logs/client/work.ts';
 export { type DeadLetter, parseDeadLetter } from './apps/logs/format/dead-letter.ts';
 export type { RecordId, RecordPlace } from './apps/logs/format/epochs.ts';
 export type { GroupStatus } from './apps/logs/format/groups.ts';

@@ -3,6 +3,8 @@
  * @packageDocumentation
  */
 
+export type { AsJson, EventLog, EventLogs } from './apps/typed/client/event-logs.ts';
+export type { FailedTimer, FailedTimers } from './apps/typed/client/failed-timers.ts';
 export {
   type CallArguments,
   type CommandOptions,
@@ -11,22 +13,30 @@ export {
   machineClient,
   type WatchOptions,
 } from './apps/typed/client/machine-client.ts';
+export { readState, type StateOptions } from './apps/typed/client/state.ts';
 export type {
   CheckedDefinition,
   CommandBuilder,
   CommandContext,
+  EventOf,
+  EventSchemas,
   Handler,
   Handlers,
   IdempotencyOptions,
   InputOf,
   Machine,
   MachineDefinition,
+  Migrated,
   QueryBuilder,
   ResultOf,
+  RollbackBounds,
+  StoredEventOf,
+  Successor,
   Synchronous,
   TimerOptions,
 } from './apps/typed/format/definition.ts';
 export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
+export type { StatePage } from './apps/typed/format/state.ts';
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

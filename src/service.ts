@@ -14,6 +14,7 @@ export type {
   BulkKind,
   Index,
   PackRange,
+  ReplayNote,
   RestoreMark,
   SnapshotBase,
   Swap,
@@ -29,7 +30,7 @@ export type {
   LogService,
   ProposeOptions,
 } from './node/client/log-service.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
 export type { PackLimits } from './node/worker/proposals/open-pack.ts';
 export type {
@@ -111,6 +112,6 @@ export { CALL_RULES, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.t
 // For a state machine that wraps the code of others
 
 export { keepShape } from './base/keep-shape.ts';
-export type { MachineRuntime } from './node/machine/code.ts';
+export type { MachineRuntime, RecentCalls, TrialOutcome } from './node/machine/code.ts';
 export { Entry } from './node/machine/entry.ts';
 export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';

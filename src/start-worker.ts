@@ -13,7 +13,9 @@ import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   logs: { load: async () => (await import('./apps/logs/server/server.ts')).logsService },
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
+  rollback: { load: async () => (await import('./apps/typed/rollback/service.ts')).rollbackService },
   timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
+  commands: { load: async () => (await import('./apps/typed/server/commands.ts')).commandsService },
 };
 
 /** Options of `WorkerNode.start`. */

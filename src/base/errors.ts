@@ -170,7 +170,7 @@ export const ERRORS = {
   FENCED: row(
     'not-executed',
     false,
-    'Another writer has acquired the named log, or the call carries no fence; stop writing, or acquire it again.',
+    'Another writer or the state machine has the named log, or the call carries no fence; stop writing, or acquire it again.',
   ),
   LOG_CLOSED: row('not-executed', false, 'The named log was closed for good; append to another one, or to a fork.'),
   CURSOR_MOVED: row(

@@ -31,7 +31,7 @@ export const FIRST_TERM: Term = 1;
 
 /**
  * `skip`: an operator's order that no state machine apply an earlier entry (R33). `swap`: an operator's order that another
- * module run the state machine from here on. `synthetic`: the load of a benchmark, which no state machine sees.
+ * module run the state machine from here on. `synthetic`: the load of a benchmark or a `ReplayNote`, which no state machine sees.
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'synthetic' | BulkKind;
 
@@ -64,6 +64,15 @@ export interface Swap {
   /** The state is not handed over: `to` builds it again from the log, for which it has given the same answers as `from`. */
   readonly replays?: true;
 }
+
+/** What a leader logs so that whoever applies its entries again comes to its answers, or notices that it does not. */
+export type ReplayNote =
+  /** Every worker makes a checkpoint after this entry. The entries after it are answered by this version of Node.js. */
+  | { readonly kind: 'mark'; readonly nodeMajor: number }
+  /** The leader's checkpoint at the mark in the entry `index`. */
+  | { readonly kind: 'checkpoint'; readonly index: Index; readonly results: number; readonly digest: string | null }
+  /** The leader stops, and has left a snapshot up to `index` with all that it has answered. */
+  | { readonly kind: 'snapshot'; readonly index: Index };
 
 /** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */
 export interface RestoreMark {
@@ -112,6 +121,8 @@ export interface Batch {
   readonly swap?: Swap;
   /** Set in the no-op that is the last entry of a restore or a recovery. */
   readonly restored?: RestoreMark;
+  /** Set in a synthetic batch that holds one. */
+  readonly note?: ReplayNote;
   /** Set in a bulk batch: the pack that its content is for. */
   readonly place?: PackRange;
   /** Set in a bulk batch that has its content: the same entry without it. */

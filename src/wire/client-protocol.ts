@@ -27,6 +27,7 @@ import {
   u32,
   u64,
   unlessZero,
+  type ValueOf,
 } from './codec.ts';
 import { CHANGE } from './configuration.ts';
 import { ADDRESS, ERROR_CODE, MACHINE_CODE } from './fields.ts';
@@ -115,6 +116,15 @@ const SETTINGS: Codec<Settings> = struct({
 export const SWAP_STEPS = ['order', 'try', 'replay'] as const;
 export type SwapStep = (typeof SWAP_STEPS)[number];
 
+export const MAX_PREVIEW_BYTES = 3 * 1024 * 1024;
+/** What a copy of the state has answered with the old code and the new, if it came so far, and why the trial has refused. */
+const SWAP_PREVIEW = struct({
+  before: nullable(bytes(u32, MAX_PREVIEW_BYTES)),
+  after: nullable(bytes(u32, MAX_PREVIEW_BYTES)),
+  refusal: nullable(prose(MAX_MESSAGE_BYTES)),
+});
+export type SwapPreview = ValueOf<typeof SWAP_PREVIEW>;
+
 /** What follows the number of a request. Proposals and queries are written by hand, since they are sent for every call. */
 const CALLS = {
   status: struct({}),
@@ -132,7 +142,15 @@ const CALLS = {
   /** Have all workers skip a log entry that ends their state machines. */
   skip: struct({ index: u64 }),
   /** Replace the state machine by the one in this module, on all workers. */
-  swap: struct({ step: choice(SWAP_STEPS), code: MACHINE_CODE }),
+  swap: struct({
+    step: choice(SWAP_STEPS),
+    code: MACHINE_CODE,
+    /**
+     * Makes `try` a dry run, which stores nothing: the reply has the answers of the copy to this query. An `order` is refused if the
+     * new code throws at it on the last state; it takes the place of the runtime's `trialQuery`.
+     */
+    query: trailing(bytes(u32), undefined),
+  }),
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({
     /** From a leader: recent queries, for the proof. Without them, a leader may pass the request on. */
@@ -175,7 +193,7 @@ const ANSWERS = {
   /** The order to skip is committed. */
   skipped: struct({}),
   /** The new state machine has taken over the state, or its copy. */
-  swapped: struct({}),
+  swapped: struct({ preview: trailing(SWAP_PREVIEW, undefined) }),
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...BLOB_ANSWERS,
 };

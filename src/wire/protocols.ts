@@ -27,12 +27,14 @@ export const SINCE: {
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
   readonly restoreMarks: number;
+  readonly previews: number;
 } = {
   frames: { time: 19, archived: 19, releasePacks: 19 },
   changes: { archive: 19 },
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
   restoreMarks: 19,
+  previews: 19,
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */
@@ -47,6 +49,8 @@ export function protocolOf(message: Message | ClientRequest | ClientReply): numb
       SINCE.frames[message.kind] ?? PROTOCOL_MIN,
       (message.kind === 'changeMembers' && SINCE.changes[message.change.kind]) || PROTOCOL_MIN,
       (message.kind === 'failure' && SINCE.errors[message.code]) || PROTOCOL_MIN,
+      message.kind === 'swap' && message.query !== undefined ? SINCE.previews : PROTOCOL_MIN,
+      'preview' in message && message.preview !== undefined ? SINCE.previews : PROTOCOL_MIN,
       'batches' in message && message.batches.some(({ restored }) => restored) ? SINCE.restoreMarks : PROTOCOL_MIN,
     ),
   );

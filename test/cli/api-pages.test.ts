@@ -22,7 +22,7 @@ const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
 import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
-import { serveStreams, startWorker, type StreamsPort } from 'scriptorium';
+import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
@@ -37,10 +37,11 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 const GIVEN_TYPED = `
 import { after } from 'node:test';
 import { Client } from 'scriptorium';
-import { defineMachine, isRefusal, machineClient, Refusal } from 'scriptorium/machine';
+import { defineMachine, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
+declare const client: Client;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 

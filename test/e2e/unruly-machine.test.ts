@@ -94,19 +94,18 @@ describe('a state machine', () => {
 
 const keeper = join(import.meta.dirname, '../node/machine/machines/keeper.js');
 
-test('M14: `status` and the log of the leader say that states differ, after which entry and on which workers', () =>
+test('M14: a worker whose state differs stops, and `status` says after which entry', () =>
   withCluster({ scribes: 1, workers: 2, machine: keeper }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const { index } = await client.propose(Buffer.from('drift'));
     const leader = await cluster.leader();
     const [follower] = cluster.workers.filter(({ id }) => id !== leader.id);
-    const logged = new RegExp(`"worker":"${follower?.id}".*"index":(\\d+).*workers have different states`);
-    const found = await until('the leader to notice', async () => {
-      await client.propose(Buffer.from('text'));
-      return logged.exec(cluster.process(leader.id).output)?.[1];
+    const found = await until('the follower to stop', async () => {
+      const status = await cluster.workerStatus(follower!.id);
+      return /^HALTED: entries \d+ to (\d+) /.exec(status?.notReady ?? '')?.[1];
     });
     assert.ok(Number(found) > index);
-    const { code, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
+    const { code, stdout, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
     assert.equal(code, 5, stderr);
-    assert.match(stderr, /after entry \d+, workers have different states: one on w\d, one on w\d/);
+    assert.match(stdout, /do\s+not\s+give\s+what\s+the\s+checkpoint/);
   }));

@@ -32,7 +32,7 @@ export const APART: readonly (readonly [string, string])[] = [
  * The only files of src/ that may ask for the time or for chance. The addon has the clock that the first of them reads, and the
  * last stands in for the clock within a typed state machine.
  */
-export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'base/addon/addon.ts', 'apps/typed/runtime/ambient.ts'];
+export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'base/addon/addon.ts', 'apps/typed/guards/clock.ts'];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw lots themselves. */
 export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'ops/web/browser/'];
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];
@@ -158,6 +158,7 @@ export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: s
   { file: 'tools/stress/', word: 'ack', because: 'it calls consumer groups' },
   { file: 'apps/streams/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
   { file: 'apps/logs/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
+  { file: 'apps/typed/guards/', word: 'epoch', because: "Temporal's own name for the start of 1970" },
   { file: 'apps/redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
   { file: 'apps/kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
   { file: 'apps/kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },

@@ -8,6 +8,7 @@ import {
   encodeBulkInPlace,
   encodeConfigurationBatch,
   encodeNoopBatch,
+  encodeNoteBatch,
   encodeRestoreMark,
   encodeSkipBatch,
   encodeSwapBatch,
@@ -87,6 +88,9 @@ export const BATCHES = {
   command: encodeBatch({ ...place(7, 42), kind: 'command', count: commands.count, section: commands.section }),
   configuration: encodeConfigurationBatch(place(8, 45), configuration),
   restoreMark: encodeRestoreMark(place(8, 2 ** 33), { lastIndex: 45, holds: true }),
+  'note-mark': encodeNoteBatch(place(8, 46), { kind: 'mark', nodeMajor: 24 }),
+  'note-checkpoint': encodeNoteBatch(place(8, 47), { kind: 'checkpoint', index: 46, results: 7, digest: 'a\ud83d' }),
+  'note-snapshot': encodeNoteBatch(place(8, 48), { kind: 'snapshot', index: 47 }),
   skip: encodeSkipBatch(place(8, 46), 42),
   swap: encodeSwapBatch(place(8, 46), { from: { file: 'shop-1.js', hash: INCARNATION }, to: SHOP }),
   'configuration-target': encodeConfigurationBatch(place(9, 46), { ...configuration, target: { scribes: changed } }),
@@ -381,6 +385,13 @@ export const SAMPLES: readonly Sample[] = [
     sample<ClientRequest>({ kind: 'changeMembers', request: 4, change }, encodeRequest, decodeRequest, name),
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
+  sample<ClientRequest>({ ...REQUESTS.swap, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'swap-preview'),
+  sample<ClientReply>(
+    { ...REPLIES.swapped, preview: { before: Buffer.from('old'), after: null, refusal: 'no' } },
+    encodeReply,
+    decodeReply,
+    'swapped-preview',
+  ),
 ];
 
 function samplePlan(): Uint8Array {

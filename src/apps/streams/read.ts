@@ -7,14 +7,16 @@ import type { Page } from '../logs/format/queries.ts';
 import { joined } from '../logs/format/records.ts';
 import { type Description, EXPIRY, isOffsetOf, mediaTypeOf } from '../logs/format/streams.ts';
 import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
-import type { Exchange } from './http/exchange.ts';
+import type { Exchange, ResponseHeaders } from './http/exchange.ts';
 import { offsetIn, type Position, parseOffset } from './offsets.ts';
 import { absent, malformed, Refusal, refusalOf } from './refusal.ts';
 import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
-/** The conformance suite, as it comes, waits five seconds for a long poll to end. */
-const LONG_POLL_SECONDS = { default: 4, max: 60 };
+/** The default is that of the reference server. Some clients take the first 204 for the end. */
+const LONG_POLL_SECONDS = { default: 30, max: 60 };
+/** An answer that needs a length has what can be measured in this time. nginx waits twice as long for its head. */
+const MEASURING_MILLIS = 30_000;
 /** A page ends at a mebibyte, or with so many records. */
 const MAX_RECORDS = 100_000;
 
@@ -25,6 +27,16 @@ interface ReadRequest {
   /** 0: none. */
   readonly cursor: number;
   readonly timeoutMillis: number;
+}
+
+/** The records of one answer. */
+interface Span {
+  /** Index of the first, and the index after the last. */
+  readonly start: number;
+  readonly end: number;
+  readonly isUpToDate: boolean;
+  /** Nothing will ever follow. */
+  readonly isLast: boolean;
 }
 
 /** A reader that may wait. `interrupt` ends its wait, whatever it is for. */
@@ -46,10 +58,7 @@ export class Reader {
 
   async read(exchange: Exchange, log: string): Promise<void> {
     const request = requestIn(exchange, log);
-    if (request.live === null) {
-      respond(exchange, request, ...(await this.#first(exchange, request)));
-      return;
-    }
+    if (request.live === null) return await this.#catchUp(exchange, request);
     const reader: LiveReader = { isOver: this.#isClosed, interrupt: () => {} };
     exchange.onAbort = () => dismiss(reader);
     this.#live.add(reader);
@@ -77,10 +86,57 @@ export class Reader {
     ]);
     if (typeof stream === 'string') throw absent(stream);
     const page: Page = found ?? { ...stream, records: [], end: stream.nextIndex };
-    if (page.id !== stream.id) return await this.#first(exchange, request); // created or deleted between the questions
+    // Between the questions, it may have been created or deleted, or have got its type with its first record.
+    if (page.id !== stream.id || (stream.nextIndex === 1 && page.nextIndex > 1))
+      return await this.#first(exchange, request);
     if (!(await this.#store.renew(log, stream, exchange))) throw absent('missing');
     if (typeof from !== 'string') checkPosition(stream, page, from);
     return [stream, new Chunk(stream, page, live === 'sse' ? LIVE_CHUNK_BYTES : undefined)];
+  }
+
+  /**
+   * Answers with all that the stream has now, because stock clients that do not follow it ask only once. A page is read when the
+   * client has taken the one before.
+   */
+  async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
+    const [stream, first] = await this.#first(exchange, request);
+    let span = first.toTail;
+    if (first.isUpToDate || headOf(exchange, request, stream, span)[0] === 304)
+      return exchange.respond(...headOf(exchange, request, stream, span), first.body);
+    const pieces = () => this.#pieces(exchange, request.log, stream, first, span.end);
+    let length: number | undefined;
+    if (exchange.needsLength) [span, length] = await measure(span, pieces());
+    const [, headers] = headOf(exchange, request, stream, span);
+    exchange.begin(200, headers, length);
+    try {
+      for await (const { bytes } of pieces()) if (!exchange.write(bytes)) await taken(exchange);
+      exchange.end();
+    } catch (error) {
+      // The head has promised an offset, so the body must not look complete. The next request gets the status.
+      exchange.abort();
+      refusalOf(error); // rethrows what nobody has foreseen
+    }
+  }
+
+  /** The body with the records from `first` up to the index `end`, page by page. Stops early if the client has left. */
+  async *#pieces(
+    exchange: Exchange,
+    log: string,
+    stream: Description,
+    first: Chunk,
+    end: number,
+  ): AsyncIterable<Piece> {
+    for (let chunk = first; ; ) {
+      yield { bytes: chunk.asPartOf(first.start, end), end: chunk.end };
+      if (chunk.end === end || exchange.isAborted) return;
+      const [page] = await Promise.all([
+        this.#store.page(log, chunk.end, Math.min(MAX_RECORDS, end - chunk.end), 0, exchange),
+        this.#store.renew(log, stream, exchange),
+      ]);
+      checkSequel(stream, page, chunk.end);
+      chunk = new Chunk(stream, page);
+      if (chunk.isEmpty || chunk.end > end) throw new Error('a page has other records than were asked for');
+    }
   }
 
   async #longPoll(exchange: Exchange, request: ReadRequest, reader: LiveReader, stream: Description, first: Chunk) {
@@ -92,7 +148,7 @@ export class Reader {
     } finally {
       cancel();
     }
-    respond(exchange, request, stream, chunk);
+    exchange.respond(...headOf(exchange, request, chunk.stream, chunk), chunk.body);
   }
 
   async #sendEvents(exchange: Exchange, request: ReadRequest, reader: LiveReader, stream: Description, first: Chunk) {
@@ -111,6 +167,8 @@ export class Reader {
         if (chunk.isLast) break;
         if (!isFlowing) await drained(exchange, reader);
         chunk = await this.#next(request.log, stream, chunk, reader);
+        // The head has named the encoding, so the reader must connect again.
+        if (chunk?.isEmpty === false && chunk.stream.contentType !== stream.contentType) break;
         // A comment keeps a quiet connection open through proxies, and finds out if the reader is gone.
         bytes = chunk === null || (chunk.isEmpty && !chunk.isLast) ? ':\n\n' : chunk.events(0);
       }
@@ -147,6 +205,31 @@ const drained = (exchange: Exchange, reader: LiveReader): Promise<void> =>
     reader.interrupt = resolve;
     if (reader.isOver) resolve();
   });
+
+const taken = (exchange: Exchange): Promise<void> =>
+  new Promise((resolve) => {
+    exchange.onDrain = resolve;
+    exchange.onAbort = resolve;
+    if (exchange.isAborted) resolve();
+  });
+
+/** A part of a body, and the index after its last record. */
+interface Piece {
+  readonly bytes: Uint8Array;
+  readonly end: number;
+}
+
+/** Returns as much of `span` as there was time for, and the length of its body. Logs have no index of bytes, so it is read for that. */
+async function measure(span: Span, pieces: AsyncIterable<Piece>): Promise<[Span, number]> {
+  const deadline = systemClock.now() + MEASURING_MILLIS;
+  let length = 0;
+  for await (const { bytes, end } of pieces) {
+    length += bytes.length;
+    if (end < span.end && systemClock.now() > deadline)
+      return [{ start: span.start, end, isUpToDate: false, isLast: false }, length];
+  }
+  return [span, length];
+}
 
 function requestIn(exchange: Exchange, log: string): ReadRequest {
   const parameters = new URLSearchParams(exchange.query);
@@ -185,22 +268,27 @@ function foreignOffset(stream: Description, origin: number): Refusal {
   );
 }
 
-function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream: Description, chunk: Chunk): void {
-  const offset = offsetIn(stream, chunk.end);
-  const headers = { ...tailHeaders(offset, chunk.isLast), ...CONTENT };
-  if (chunk.isUpToDate) headers['stream-up-to-date'] = 'true';
-  if (live !== null && !chunk.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
-  const isTimeout = live !== null && chunk.isEmpty;
+function headOf(
+  exchange: Exchange,
+  { from, live, cursor }: ReadRequest,
+  stream: Description,
+  span: Span,
+): [status: number, headers: ResponseHeaders] {
+  const offset = offsetIn(stream, span.end);
+  const headers = { ...tailHeaders(offset, span.isLast), ...CONTENT };
+  if (span.isUpToDate) headers['stream-up-to-date'] = 'true';
+  if (live !== null && !span.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
+  const isTimeout = live !== null && span.start === span.end;
   // A cache must ask each time: the stream may have grown or be gone, and a read renews its TTL.
   headers['cache-control'] = from === 'now' || isTimeout ? 'no-store' : 'no-cache';
   if (!isTimeout) headers['content-type'] = stream.contentType;
   let status = isTimeout ? 204 : 200;
   if (from !== 'now' && !isTimeout) {
-    const ending = chunk.isLast ? ':c' : chunk.isUpToDate ? '' : ':p';
-    headers.etag = `"${stream.id}:${chunk.start}:${offset}${ending}"`;
+    const ending = span.isLast ? ':c' : span.isUpToDate ? '' : ':p';
+    headers.etag = `"${stream.id}:${span.start}:${offset}${ending}"`;
     if (exchange.header('if-none-match')?.includes(headers.etag)) status = 304;
   }
-  exchange.respond(status, headers, chunk.body);
+  return [status, headers];
 }
 
 const LIVE_CHUNK_BYTES = 64 * 1024;
@@ -257,10 +345,17 @@ class Feeds {
       this.#store.page(log, last.end, limitAfter(last), waitMillisOf(stream), waiter),
       this.#store.renew(log, stream, waiter),
     ]);
-    if (page.id !== stream.id) throw absent('missing');
-    checkRetained(stream, page, last.end);
-    return new Chunk(stream, page, LIVE_CHUNK_BYTES);
+    checkSequel(stream, page, last.end);
+    // A log that was not created as a stream gets its type with its first event or dead letter.
+    const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
+    return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }
+}
+
+/** Throws unless `page` goes on where a reader of `stream` is. */
+function checkSequel(stream: Description, page: Page, index: number): void {
+  if (page.id !== stream.id) throw absent('missing');
+  checkRetained(stream, page, index);
 }
 
 /** Throws if the record `index` was trimmed. */
@@ -286,15 +381,15 @@ function isText({ contentType }: Description): boolean {
 }
 
 /** Consecutive records of a stream as readers get them. Each encoding is made once, however many readers share it. */
-export class Chunk {
-  /** Index of its first record, and the index after its last. */
+export class Chunk implements Span {
   readonly start: number;
   readonly end: number;
   readonly isUpToDate: boolean;
-  /** Nothing will ever follow. */
   readonly isLast: boolean;
+  /** Its records, and all that followed them when it was read. */
+  readonly toTail: Span;
   readonly body: Buffer;
-  readonly #stream: Description;
+  readonly stream: Description;
   #events: Buffer | null = null;
 
   /** Takes the records of `page` up to the one that reaches `enoughBytes`. */
@@ -306,17 +401,26 @@ export class Chunk {
       bytes += record.bytes.length;
       if (bytes >= enoughBytes) break;
     }
-    this.#stream = stream;
+    this.stream = stream;
     this.start = page.end - page.records.length;
     this.end = this.start + records.length;
     this.isUpToDate = this.end === page.nextIndex;
     this.isLast = this.isUpToDate && page.isClosed;
+    this.toTail = { start: this.start, end: page.nextIndex, isUpToDate: true, isLast: page.isClosed };
     const body = mediaTypeOf(stream.contentType) === JSON_TYPE ? joinMessages(records) : joined(records);
     this.body = Buffer.from(body.buffer, body.byteOffset, body.length);
   }
 
   get isEmpty(): boolean {
     return this.start === this.end;
+  }
+
+  /** Its part of a body with the records from `start` up to `end`. The length does not depend on `end`. */
+  asPartOf(start: number, end: number): Uint8Array {
+    if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
+    // All parts together are one array.
+    const part = this.body.subarray(this.start === start ? 0 : 1);
+    return this.end === end ? part : Buffer.from(part).fill(',', part.length - 1);
   }
 
   /** Its data event, if it has records, and its control event. Those who share them have echoed no cursor. */
@@ -327,7 +431,7 @@ export class Chunk {
   }
 
   #encode(echoedCursor: number): Buffer {
-    const offset = offsetIn(this.#stream, this.end);
+    const offset = offsetIn(this.stream, this.end);
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(this.isLast ? { streamClosed: true } : { streamCursor: String(nextCursor(echoedCursor)) }),
@@ -336,7 +440,7 @@ export class Chunk {
     // A browser's EventSource sends the last `id` back when it reconnects.
     if (this.isEmpty) return Buffer.from(`event: control\ndata:${control}\nid:${offset}\n\n`, 'latin1');
     const [head, foot] = ['event: data\ndata:', `\nid:${offset}\n\nevent: control\ndata:${control}\n\n`];
-    if (!isText(this.#stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
+    if (!isText(this.stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
     const events = Buffer.allocUnsafe(head.length + copyLines(this.body, null) + foot.length);
     events.write(head);
     events.write(foot, head.length + copyLines(this.body, events.subarray(head.length)));

@@ -8,12 +8,14 @@ import {
   type Logger,
   type LogService,
   optionsCheck,
+  pause,
   rules,
   ScriptoriumError,
   type ServiceFactory,
   silentLogger,
   systemClock,
 } from '../../service.ts';
+import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';
 import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
@@ -55,7 +57,8 @@ export interface TestClock {
    * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time. Services whose
    * `wakeAt` has come are woken at the end, and not waited for.
    * @example await cluster.clock.advance(60_000);
-   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries.
+   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries; COMMAND_FAILED,
+   * with its error, if a timer has thrown since the last call. The clock then stays where it has come to, and can go on.
    */
   advance(millis: number): Promise<void>;
 }
@@ -146,7 +149,7 @@ export async function testCluster<Of extends Machine = Machine>(
   const hasTimers = servers.workers.some((worker) => figuresOf<TimersStatus>(worker.status(), 'timers') !== undefined);
   const pending = (): number =>
     Math.max(0, ...servers.workers.map((worker) => figuresOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
-  const timers = hasTimers ? { propose: (command: Uint8Array) => service.propose(command), pending } : null;
+  const timers = hasTimers ? { service, pending, failed: 0 } : null;
   return {
     client: machineClient<Of>(service),
     service,
@@ -196,8 +199,12 @@ class OneAtATime {
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /** Entries at one instant, beyond those that its backlog needs, after which timers are taken to set each other for ever. */
 const MAX_CHAIN_ENTRIES = 1000;
+const PACKING_PAUSE_MILLIS = 50;
 
-interface Timers extends Pick<LogService, 'propose'> {
+interface Timers {
+  readonly service: LogService;
+  /** How many failed attempts the test was told of. */
+  failed: number;
   pending(): number;
 }
 
@@ -257,9 +264,17 @@ class MovableClock {
 
 /** Resolves with the next due time. */
 async function fireAllDue(timers: Timers): Promise<number | null> {
-  for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; left--) {
-    const { nowMillis, nextMillis } = FIRED.decode((await timers.propose(FIRE)).result);
+  for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; ) {
+    const { nowMillis, nextMillis, failed, mustWait } = FIRED.decode((await timers.service.propose(FIRE)).result);
+    if (failed > timers.failed) {
+      timers.failed = failed;
+      const { lastFailure } = await readFailedPage(timers.service, Number.MAX_SAFE_INTEGER);
+      const message = `a timer has thrown, and so changed nothing; mend ${lastFailure}`;
+      throw new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
+    }
     if (nextMillis === null || nextMillis > nowMillis) return nextMillis;
+    if (mustWait) await pause(PACKING_PAUSE_MILLIS);
+    else left--;
   }
   const message = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass; end the chain, or give it a delay`;
   throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'executed' });

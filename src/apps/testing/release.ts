@@ -10,8 +10,8 @@ export interface Release {
 }
 
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
-/** How esbuild ends a bundle that has a default export. */
-const DEFAULT_EXPORT = /^(export default |export \{[^}]* as default\b)/m;
+/** How esbuild ends a bundle that has a default export, with or without whitespace. */
+const DEFAULT_EXPORT = /(^|[;}])(export default |export ?\{[^}]* as default\b)/m;
 
 /** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
 export async function releaseOf(machine: unknown): Promise<Release> {

@@ -81,6 +81,20 @@ export const UNREPEATABLE_STATE: TroubleKind = {
   remedy: 'see docs/operating/state-divergence.md',
 };
 
+export const DIVERGED_REPLAY: TroubleKind = {
+  code: 'diverged-replay',
+  severity: 'bad',
+  costs: 'this worker serves nobody',
+  remedy: 'see docs/operating/state-divergence.md',
+};
+
+export const UNVERIFIED_REPLAY: TroubleKind = {
+  code: 'unverified-replay',
+  severity: 'warning',
+  costs: 'what these entries have computed may differ from what their callers were told',
+  remedy: 'see docs/operating/state-divergence.md',
+};
+
 export const DUPLICATE_SERVER: TroubleKind = {
   code: 'duplicate-server',
   severity: 'warning',
@@ -127,6 +141,8 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   SLOWED_WRITES,
   CRASH_LOOP,
   UNREPEATABLE_STATE,
+  DIVERGED_REPLAY,
+  UNVERIFIED_REPLAY,
   DUPLICATE_SERVER,
   FAULTY_PEER,
   FAILING_REPAIR,

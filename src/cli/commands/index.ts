@@ -16,7 +16,9 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   },
   'Data:': {
     call: async () => [(await import('../services/typed/commands.ts')).call],
+    state: async () => [(await import('../services/typed/state.ts')).state],
     log: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
+    timers: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
   },
   'Watch:': {
     status: async () => [(await import('./watch/status.ts')).status],
@@ -44,6 +46,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     token: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],
+    rollback: async () => [(await import('../services/typed/rollback.ts')).rollback],
   },
   'Rescue:': {
     repair: async () => [(await import('./rescue/repair.ts')).repair],

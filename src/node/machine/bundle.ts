@@ -35,9 +35,10 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
       plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
-    const map = output('.js.map');
-    const bare = withoutPaths(output('.js'), Object.keys(metafile.inputs));
-    const text = (await runtimeOf({ text: bare }))?.seal(bare, map) ?? bare;
+    const built = { text: withoutPaths(output('.js'), Object.keys(metafile.inputs)), map: output('.js.map') };
+    const runtime = await runtimeOf(built);
+    const { text: bare, map } = runtime === null ? built : await withoutLayout(esbuild, built);
+    const text = runtime?.seal(bare) ?? bare;
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };
   } catch (cause) {
     const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
@@ -151,6 +152,22 @@ function withoutPaths(text: string, paths: readonly string[]): string {
     .replaceAll(/^( {2}(?:async )?)("(?:[^"\\\n]|\\.)+")(?=\(.*\) \{$)/gm, (line, start, label) =>
       known.has(labelled(label)) ? `${start}"module"` : line,
     );
+}
+
+/**
+ * esbuild keeps some line breaks and comments of the source, by which a formatter would make new code. Bundles without a
+ * runtime keep them: their hashes are in the logs of state machines that have no snapshot, and so cannot be deployed again.
+ */
+async function withoutLayout(
+  esbuild: typeof Esbuild,
+  { text, map }: Pick<Bundle, 'text' | 'map'>,
+): Promise<Pick<Bundle, 'text' | 'map'>> {
+  const { target, sourcemap, sourcesContent, legalComments, logLevel } = SETTINGS;
+  const dense = await esbuild.transform(
+    `${text}//# sourceMappingURL=data:application/json;base64,${Buffer.from(map).toString('base64')}`,
+    { minifyWhitespace: true, target, sourcemap, sourcesContent, legalComments, logLevel },
+  );
+  return { text: dense.code, map: dense.map };
 }
 
 function labelled(label: string): string {

@@ -4,7 +4,7 @@ import type { Index, StateDigest } from '../../core/types.ts';
 /** Equal in all copies of a state machine that have applied the log up to `index`. */
 export interface Checkpoint {
   readonly index: Index;
-  /** CRC32 of the results of all commands since the log began. */
+  /** CRC32 of the results of all commands since the log began, without the wording of errors. */
   readonly results: number;
   /** Null if the state machine has no `digest`. */
   readonly digest: string | null;

@@ -39,12 +39,33 @@ export type Program = Bundle | { readonly module: string };
 export interface MachineRuntime {
   /** Whether this bundle, which imports the entry point, runs on the runtime. */
   claims(text: string): boolean;
-  /** Returns the text with whatever else its hash must cover. `map`: its source map. */
-  seal(text: string, map: string): string;
+  /** Returns the text with whatever else its hash must cover. */
+  seal(text: string): string;
   /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
   readonly trialQuery: Uint8Array;
+  /** Queries that do the work of recent calls without an effect, and succeed with the old code, of which `read` asks a copy. */
+  probesFor(recent: RecentCalls, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
+  /** What became of each call in a command or probe. */
+  outcomesOf(request: Uint8Array, answer: Uint8Array): TrialOutcome[];
+}
+
+/** What a state machine was asked shortly before a deploy. */
+export interface RecentCalls {
+  /** The oldest first. */
+  readonly commands: readonly Uint8Array[];
+  readonly queries: readonly Uint8Array[];
+  /** The log's time at its last entry, in milliseconds since 1970. */
+  readonly nowMillis: number;
+}
+
+/** What became of one call in the trial of a deploy. */
+export interface TrialOutcome {
+  /** The error that a bug has thrown; null if the call has returned, or was refused on purpose. */
+  readonly failure: string | null;
+  /** Equal for equal answers, and for all failures. */
+  readonly checksum: number;
 }
 
 /** Null if no runtime claims the bundle. Loads only entry points that the bundle imports. */
@@ -86,4 +107,15 @@ export function plainName(name: string): string {
 export function namingCommand(name: string, code?: MachineCode): Swap {
   const from = { file: plainName(name), hash: ANY_HASH };
   return { from, to: code ?? from };
+}
+
+/** A naming order replaces no module. In the place of that one's name, it says which version of Node.js answers first. */
+export const namedOn = (nodeMajor: number, { from, to }: Swap): Swap => ({
+  from: { ...from, file: `Node.js ${nodeMajor}` },
+  to,
+});
+
+export function nodeMajorIn({ from }: Swap): number | undefined {
+  const digits = from.hash === ANY_HASH ? /^Node\.js (\d{1,4})$/.exec(from.file)?.[1] : undefined;
+  return digits === undefined ? undefined : Number(digits);
 }

@@ -2,7 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
-import type { PackRange, RestoreMark } from '../../core/types.ts';
+import type { MachineCode, PackRange, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -20,6 +20,14 @@ export interface EntryContext {
    * randomness, but never for secrets: who knows the log can compute them.
    */
   random(): number;
+}
+
+/** What new code is told when it takes over the state. */
+export interface CodeChange {
+  /** The code that has run so far. */
+  readonly from: MachineCode;
+  /** Starts `machine.runDeadlineMillis` anew. For a bounded number of steps, each of which is like a command. */
+  progressed(): void;
 }
 
 export interface StateMachine {
@@ -43,14 +51,20 @@ export interface StateMachine {
   /**
    * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded. From
    * then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
+   * `change` is given only at a change of code.
    */
-  restore?(pieces: Iterable<Uint8Array>): void;
+  restore?(pieces: Iterable<Uint8Array>, change?: CodeChange): void;
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
    * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their
    * states differ, and to prove each snapshot. It must take much less than a millisecond, and change nothing.
    */
   digest?(): string;
+  /**
+   * Returns what workers compare of a result; without it, they compare all of it. Only for results that quote the message of a
+   * built-in error, which versions of Node.js word differently. Of a thrown error, only the `code` is compared. It must not throw.
+   */
+  comparable?(result: Uint8Array, command: Uint8Array): Uint8Array;
   /**
    * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks one
    * refuses to load it.

@@ -23,11 +23,20 @@ export class Entry implements EntryContext {
     this.timestampMillis = timestampMillis;
   }
 
-  /** A generator of the kind SplitMix32, seeded by what all workers know of the entry. */
-  random(): number {
+  /** 32 bits that decide the next random numbers. Set it to what it was, to draw the same ones again. */
+  get seed(): number {
     this.#state ??=
       mixed(mixed(mixed(this.index) ^ (this.index / TWO_32)) ^ this.timestampMillis ^ this.term) ^ mixed(this.#stream);
-    this.#state = (this.#state + 0x9e3779b9) | 0;
+    return this.#state >>> 0;
+  }
+
+  set seed(seed: number) {
+    this.#state = seed | 0;
+  }
+
+  /** A generator of the kind SplitMix32, seeded by what all workers know of the entry. */
+  random(): number {
+    this.#state = (this.seed + 0x9e3779b9) | 0;
     return (mixed(this.#state) >>> 0) / TWO_32;
   }
 

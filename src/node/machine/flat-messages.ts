@@ -19,12 +19,13 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
   const bytes = Buffer.allocUnsafeSlow(size);
   const flat: FlatTask = [bytes.buffer, APPLY, run];
   let offset = 0;
-  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens, restored } of batches) {
+  for (const batch of batches) {
+    const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens, restored } = batch;
     flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NONE, wantsResults ? 1 : 0);
     flat.push(opens ?? NONE, skipped?.length ?? 0);
     if (skipped !== undefined) for (const index of skipped) flat.push(index);
     if (section === null) {
-      flat.push(restored?.lastIndex ?? NONE, restored?.holds === true ? 1 : 0);
+      flat.push(restored?.lastIndex ?? NONE, restored?.holds === true ? 1 : 0, batch.nodeMajor ?? 0);
       continue;
     }
     bytes.set(section, offset);
@@ -67,9 +68,11 @@ function unflattenApply(flat: FlatTask): ApplyTask {
     at += skips;
     const sectionBytes = size === NONE ? null : size;
     let restored: PlacedBatch['restored'];
+    let nodeMajor: number | undefined;
     if (sectionBytes === null) {
       const [lastIndex, holds] = [fields[at++]!, fields[at++] === 1];
       if (lastIndex !== NONE) restored = { lastIndex, holds };
+      nodeMajor = fields[at++] || undefined;
     }
     batches.push({
       firstIndex,
@@ -81,6 +84,7 @@ function unflattenApply(flat: FlatTask): ApplyTask {
       skipped,
       opens: opens === NONE ? undefined : opens,
       restored,
+      nodeMajor,
     });
   }
   return { kind: 'apply', run: flat[2], batches, bytes: new Uint8Array(flat[0]) };
@@ -95,8 +99,8 @@ function unflattenRead([buffer, , run, minimumIndex = 0, ...lengths]: FlatTask):
   return { kind: 'read', run, minimumIndex, queries };
 }
 
-export function flattenResults({ bytes, checkpoint, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
-  const flat: FlatResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown, reports];
+export function flattenResults({ bytes, checkpoints, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
+  const flat: FlatResults = [bytes.buffer, checkpoints, thrown.length === 0 ? null : thrown, reports];
   for (const size of sectionBytes) flat.push(size);
   return flat;
 }

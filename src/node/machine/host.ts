@@ -38,7 +38,7 @@ import { Watchdog } from './watchdog.ts';
 /** Maximum number of unanswered calls to the state machine's thread. Further calls are refused with OVERLOADED. */
 const MAX_PENDING_RUNS = 1024;
 const LOAD_DEADLINE_MILLIS = 60_000;
-/** One a second. A worker that is asked a little later still has those that another one told. */
+/** One or two a second. A worker that is asked a little later still has those that another one told. */
 const KEPT_DIGESTS = 10;
 
 const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-old-space-size=<MiB>';
@@ -117,6 +117,10 @@ export class MachineHost {
   requiredServices: readonly string[] = [];
   /** Is told after each run of entries, and when other code has taken over. */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
+  /** Is told of the checkpoints that a run of entries has made, before its call resolves. */
+  onCheckpoints: ((checkpoints: readonly Checkpoint[]) => void) | null = null;
+  /** The version of Node.js that the log had named when the restored snapshot was made; 0 if none. */
+  restoredNodeMajor = 0;
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /** What the thread runs. It differs from what the log names while other code stands in. */
@@ -294,7 +298,7 @@ export class MachineHost {
       this.#thread.terminate(failure);
     });
     try {
-      await restored;
+      this.restoredNodeMajor = (await restored) as number;
     } catch (error) {
       const { cause } = error as Error;
       throw cause instanceof SourceFailed ? cause.cause : error;
@@ -328,7 +332,8 @@ export class MachineHost {
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
     const { options, services } = this.#options;
-    const loading = { program, home: this.library.home.href, options, services, isFirst };
+    const from = { file: this.code.file, hash: this.code.hash };
+    const loading = { program, home: this.library.home.href, options, services, isFirst, from };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
     const { refusal, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (refusal !== null)
@@ -435,10 +440,13 @@ export class MachineHost {
   }
 
   #applied(index: number, results: FlatResults): (Uint8Array | null)[] {
-    const { 1: checkpoint, 2: thrown, 3: reports } = results;
+    const { 1: checkpoints, 2: thrown, 3: reports } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
-    if (checkpoint !== null) this.#keep(checkpoint);
+    if (checkpoints !== null) {
+      for (const checkpoint of checkpoints.slice(-KEPT_DIGESTS)) this.#keep(checkpoint);
+      this.onCheckpoints?.(checkpoints);
+    }
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
     this.observer?.applied(reports);
     return unflattenResults(results);

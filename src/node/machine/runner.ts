@@ -2,6 +2,7 @@
  * Applies committed log entries in order, but not calls that come again. An error that a command throws becomes the
  * result of the command (R33).
  */
+
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
@@ -10,8 +11,9 @@ import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
+import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { EntryContext, StateMachine } from './contract.ts';
+import type { CodeChange, EntryContext, StateMachine } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
@@ -49,6 +51,10 @@ export class Runner {
   #appliedIndex = 0;
   /** See `Checkpoint.results`. It is part of the state. */
   #checksum = 0;
+  /** The recorded results before this byte are accounted for in the checksum. */
+  #summed = 0;
+  /** The last version of Node.js that the log has named; 0 if none. It is part of the state. */
+  nodeMajor = 0;
   /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
   #span: number | null = null;
 
@@ -64,12 +70,13 @@ export class Runner {
   apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
-    let checkpoint: Checkpoint | null = null;
+    let checkpoints: Checkpoint[] | null = null;
     const checkpointAfter = this.#lastInNewSpan(batches);
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
+        this.nodeMajor = batch.nodeMajor ?? this.nodeMajor;
         if (batch.opens !== undefined)
           this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
@@ -79,20 +86,23 @@ export class Runner {
           );
       } else {
         const before = this.#results.byteLength;
+        this.#summed = before;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
         this.#thrown.advance(batch.timestampMillis);
         this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
-        this.#checksum = crc32(this.#results.bytes.subarray(before, this.#results.byteLength), this.#checksum);
+        this.#sumUpTo(this.#results.byteLength);
         if (!batch.wantsResults) this.#results.cut(before);
         sectionBytes.push(batch.wantsResults ? this.#results.byteLength - before : null);
         offset += batch.sectionBytes;
       }
       this.#appliedIndex += batch.count;
-      if (batch === checkpointAfter) checkpoint = this.checkpoint();
+      if (batch !== checkpointAfter && batch.nodeMajor === undefined) continue;
+      checkpoints ??= [];
+      checkpoints.push(this.checkpoint());
     }
     this.#crashLocation.end();
     const reports = this.reports();
-    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), reports };
+    return { bytes: this.#results.take(), sectionBytes, checkpoints, thrown: this.#thrown.take(), reports };
   }
 
   reports(): Reports {
@@ -133,8 +143,9 @@ export class Runner {
   *#pieces(): Generator<Uint8Array, void> {
     assert(this.#machine.snapshot !== undefined, 'only a state machine with `snapshot` is asked for one');
     yield* this.#sessions.snapshot();
-    const checksum = new ByteWriter(4);
+    const checksum = new ByteWriter(6);
     checksum.u32(this.#checksum);
+    if (this.nodeMajor > 0) checksum.u16(this.nodeMajor);
     yield checksum.written();
     yield* this.#machine.snapshot();
   }
@@ -144,7 +155,9 @@ export class Runner {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
     const pieces = new PieceReader(blocks);
     this.#sessions.restore(pieces);
-    this.#checksum = new ByteReader(pieces.next() ?? new Uint8Array(0)).u32();
+    const checksum = new ByteReader(pieces.next() ?? new Uint8Array(0));
+    this.#checksum = checksum.u32();
+    this.nodeMajor = checksum.isAtEnd ? 0 : checksum.u16();
     this.#machine.restore(pieces.rest());
     pieces.end();
     this.#appliedIndex = index;
@@ -157,12 +170,12 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: StateMachine, isFirst = false): void {
+  swap(machine: StateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
-      machine.restore(pieces.rest());
+      machine.restore(pieces.rest(), change);
       pieces.end();
     }
     this.#machine = machine;
@@ -179,12 +192,12 @@ export class Runner {
     return last;
   }
 
-  /** If the state machine throws, its error is the digest: this too should be the same on all workers. */
+  /** If the state machine throws, it should do so on all workers, in whatever words. */
   #digest(): string {
     try {
       return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
-    } catch (error) {
-      return textOf(error).slice(0, MAX_DIGEST_CHARACTERS);
+    } catch {
+      return '`digest` has thrown';
     }
   }
 
@@ -216,7 +229,11 @@ export class Runner {
       if (verdict === 'apply')
         this.#sessions.applied(header, callStart, this.#results.bytes, before, this.#results.byteLength);
       else if (verdict === 'expired') this.#results.refuse(header.count);
-      else this.#results.repeat(verdict, header.count);
+      else {
+        this.#results.repeat(verdict, header.count);
+        // These results were counted when they were first given.
+        if (header.session > 0) this.#sumInstead(before, 'repeated');
+      }
     }
     assert(index === end && offset === section.length, `the batch at ${firstIndex} does not have ${count} entries`);
   }
@@ -234,15 +251,31 @@ export class Runner {
 
   #apply(run: number, command: Uint8Array, context: EntryContext): void {
     this.#crashLocation.begin(run, context.index);
+    const before = this.#results.byteLength;
     let result: unknown;
     try {
       result = this.#machine.apply(command, context);
     } catch (error) {
       this.#results.threw(error);
+      this.#sumInstead(before, `thrown ${codeOfThrown(error)}`);
       this.#thrown.note(error, context.index);
       return;
     }
     this.#results.returned(result);
+    if (this.#machine.comparable === undefined || !(result instanceof Uint8Array)) return;
+    const compared = this.#machine.comparable(result, command);
+    if (compared !== result) this.#sumInstead(before, compared);
+  }
+
+  #sumUpTo(end: number): void {
+    if (end > this.#summed) this.#checksum = crc32(this.#results.bytes.subarray(this.#summed, end), this.#checksum);
+  }
+
+  /** The checksum takes `substitute` for the results that were recorded from the byte `start` on. */
+  #sumInstead(start: number, substitute: Uint8Array | string): void {
+    this.#sumUpTo(start);
+    if (substitute.length > 0) this.#checksum = crc32(substitute, this.#checksum);
+    this.#summed = this.#results.byteLength;
   }
 
   #read(query: Uint8Array): void {

@@ -1,9 +1,9 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration, RestoreMark } from '../../core/types.ts';
+import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { Program } from './code.ts';
+import { nodeMajorIn, type Program } from './code.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
@@ -20,12 +20,14 @@ export interface MachineBatch {
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;
+  /** Set if this batch says which version of Node.js answers from here on. A checkpoint is made after it. */
+  readonly nodeMajor?: number | undefined;
   /** The members that this batch names, if it is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
 
 export const machineBatch = (
-  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place, restored }: Batch,
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place, restored, note, swap }: Batch,
   wantsResults: boolean,
   skipped?: readonly number[],
 ): MachineBatch => ({
@@ -38,6 +40,7 @@ export const machineBatch = (
   skipped,
   opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
   restored,
+  nodeMajor: note?.kind === 'mark' ? note.nodeMajor : swap && nodeMajorIn(swap),
   configuration,
 });
 
@@ -105,6 +108,8 @@ export interface SwapTask {
   readonly services: readonly string[] | undefined;
   /** True if no command has come yet, so that the new state machine begins in its own initial state. */
   readonly isFirst: boolean;
+  /** The code that has run so far, as the log names it. */
+  readonly from: MachineCode;
 }
 
 /** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */
@@ -127,7 +132,7 @@ export type Reports = Readonly<Record<string, unknown>> | string | null;
 /** An `ApplyOutcome` on its way to the host. */
 export type FlatResults = [
   bytes: ArrayBuffer,
-  checkpoint: Checkpoint | null,
+  checkpoints: readonly Checkpoint[] | null,
   thrown: readonly ThrownError[] | null,
   reports: Reports,
   ...sectionBytes: (number | null)[],
@@ -153,8 +158,8 @@ export interface LoadOutcome {
 export interface ApplyOutcome {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];
-  /** The newest checkpoint, if one was due. */
-  readonly checkpoint: Checkpoint | null;
+  /** The checkpoints that were due, the oldest first; null if none was. */
+  readonly checkpoints: readonly Checkpoint[] | null;
   readonly thrown: readonly ThrownError[];
   readonly reports: Reports;
 }

@@ -173,11 +173,12 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): SnapshotOu
   }
 }
 
-function restore(machine: Runner, { run, index, source }: RestoreTask): void {
+function restore(machine: Runner, { run, index, source }: RestoreTask): number {
   crashLocation.begin(run, 0);
   machine.restore(index, metered(receiveBlocks(source)));
   meter?.sample();
   crashLocation.end();
+  return machine.nodeMajor;
 }
 
 function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
@@ -204,7 +205,9 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   if (typeof next === 'string') return outcomeOf(next);
   try {
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
-    machine.swap(next, task.isFirst);
+    let steps = 0;
+    machine.swap(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
+    crashLocation.end();
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }

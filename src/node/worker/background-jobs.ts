@@ -8,6 +8,9 @@ import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';
+import { Checkpointer } from './replay/checkpointer.ts';
+import { runsUserCode } from './replay/node-version.ts';
+import { ReplayGuard } from './replay/replay-guard.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { Services } from './services.ts';
 import { SnapshotScheduler } from './snapshots/scheduler.ts';
@@ -21,17 +24,35 @@ export class BackgroundJobs {
   readonly services: Services;
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
+  /** Null for an engine, and for a state machine of this package. */
+  readonly checkpointer: Checkpointer | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
   readonly #ending = new AbortController();
 
-  constructor(parts: Omit<RunningWorker, 'peers' | 'signal' | 'troubles'>, start: SnapshotBase | null) {
+  constructor(
+    parts: Omit<RunningWorker, 'peers' | 'signal' | 'troubles' | 'transferLeadership'>,
+    start: SnapshotBase | null,
+  ) {
     const { options, host } = parts;
     const peers = new Peers(options.access);
     const { signal } = this.#ending;
-    const worker = { ...parts, peers, signal, troubles: options.troubles.until(signal) };
+    const worker: RunningWorker = {
+      ...parts,
+      peers,
+      signal,
+      troubles: options.troubles.until(signal),
+      transferLeadership: (to) => (this.checkpointer ?? parts.driver).transferLeadership(to),
+    };
     this.#worker = worker;
-    this.snapshots = new Snapshots(worker);
+    const guard = runsUserCode(host) ? new ReplayGuard(worker) : null;
+    this.snapshots = new Snapshots(worker, guard);
+    this.checkpointer =
+      guard &&
+      new Checkpointer(worker, guard, {
+        isHeld: () => this.deploys.holdsWrites,
+        takeSnapshot: () => (this.snapshots.status.logBytes === null ? null : this.snapshots.takeApplied()),
+      });
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
@@ -41,6 +62,10 @@ export class BackgroundJobs {
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
     host.begin(worker, start, this.services);
+  }
+
+  get holdsWrites(): boolean {
+    return this.deploys.holdsWrites || this.checkpointer?.holdsWrites === true;
   }
 
   /** Resolves when no second copy of the state is left. */

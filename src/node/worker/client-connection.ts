@@ -20,6 +20,7 @@ import {
   encodeWithBody,
   MAX_RESULTS_BYTES,
   type Settings,
+  type SwapPreview,
   type SwapStep,
 } from '../../wire/client-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
@@ -58,7 +59,9 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
-  swap(to: MachineCode, step: SwapStep): Promise<void>;
+  swap(to: MachineCode, step: SwapStep, condition?: Uint8Array): Promise<void>;
+  /** See `previewCode`. */
+  preview(to: MachineCode, query: Uint8Array): Promise<SwapPreview>;
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
@@ -179,8 +182,13 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         () => answer({ kind: 'skipped', request }),
         (error: unknown) => refuse(request, error),
       );
+    } else if (message.kind === 'swap' && message.step === 'try' && message.query !== undefined) {
+      backend.preview(message.code, new Uint8Array(message.query)).then(
+        (preview) => answer({ kind: 'swapped', request, preview }),
+        (error: unknown) => refuse(request, error),
+      );
     } else if (message.kind === 'swap') {
-      backend.swap(message.code, message.step).then(
+      backend.swap(message.code, message.step, message.query && new Uint8Array(message.query)).then(
         () => answer({ kind: 'swapped', request }),
         (error: unknown) => refuse(request, error),
       );

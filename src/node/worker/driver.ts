@@ -62,11 +62,13 @@ interface WorkerDriverOptions {
 export interface DriverObserver {
   /** These batches are committed, and the state machine gets them next. */
   committed?(batches: readonly Batch[]): void;
+  /** These batches are applied. If it stops the driver, nobody gets their results. */
+  verify?(batches: readonly Batch[]): void;
   applied?(batches: readonly Batch[]): void;
   /** The effects of an event are performed. */
-  stepped(effects: WorkerEffects, event: WorkerEvent): void;
+  stepped?(effects: WorkerEffects, event: WorkerEvent): void;
   /** `gone` makes the error for a caller who still waits. */
-  stopped(gone: () => ScriptoriumError): void;
+  stopped?(gone: () => ScriptoriumError): void;
 }
 
 export class WorkerDriver {
@@ -88,7 +90,7 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects, now);
-    for (const observer of this.#observers) observer.stepped(effects, event);
+    for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   });
   readonly #reads: WaitingReads;
@@ -283,7 +285,7 @@ export class WorkerDriver {
     this.#proposals.abandon(gone);
     this.applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
-    for (const observer of this.#observers) observer.stopped(gone);
+    for (const observer of this.#observers) observer.stopped?.(gone);
     this.#transferred(false);
   }
 
@@ -332,6 +334,8 @@ export class WorkerDriver {
   }
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {
+    for (const observer of this.#observers) observer.verify?.(batches);
+    if (this.#stopped) return;
     const now = this.#clock.now();
     for (let position = 0; position < batches.length; position++) {
       const batch = batches[position] as Batch;

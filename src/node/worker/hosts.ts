@@ -10,7 +10,7 @@ import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
 import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
 import { encodeResults } from '../../wire/results.ts';
-import { hashOf, namingCommand, type Program, plainName } from '../machine/code.ts';
+import { hashOf, namedOn, namingCommand, type Program, plainName } from '../machine/code.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
@@ -31,6 +31,7 @@ import {
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
+import { NODE_MAJOR, runsUserCode } from './replay/node-version.ts';
 import type { RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
@@ -67,7 +68,8 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   get naming(): Swap {
-    return namingCommand(this.machineName, this.code);
+    const naming = namingCommand(this.machineName, this.code);
+    return runsUserCode(this) ? namedOn(NODE_MAJOR, naming) : naming;
   }
 
   asThread(): MachineHost {
@@ -79,10 +81,9 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, driver, peers, followers, signal, troubles } = worker;
+    const { options, driver, peers, followers, signal, troubles, transferLeadership } = worker;
     const { log, workerId } = options;
     this.observer = services;
-    const transferLeadership = driver.transferLeadership.bind(driver);
     const memory = new MemoryWatch({ peers, log, troubles, host: this, followers, transferLeadership });
     const comparison = new StateComparison({
       peers,

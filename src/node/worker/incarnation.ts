@@ -157,7 +157,7 @@ export class WorkerIncarnation {
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
-    await this.#driver?.transferLeadership();
+    await (this.#jobs?.checkpointer?.retire() ?? this.#driver?.transferLeadership());
   }
 
   /** See `TicketReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
@@ -257,7 +257,7 @@ export class WorkerIncarnation {
         const cause = new ScriptoriumError('RANGE_GONE', `the scribes have dropped the log up to ${index}`);
         void this.#end(cause, index);
       },
-      isHeld: () => !this.host.isNamed || this.#jobs?.deploys.holdsWrites === true,
+      isHeld: () => !this.host.isNamed || this.#jobs?.holdsWrites === true,
       changed: () =>
         systemClock.afterThis(() => {
           this.host.changed();
@@ -326,7 +326,8 @@ export class WorkerIncarnation {
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
-      swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
+      preview: (to, query) => this.#withJobs(({ deploys }) => deploys.preview(to, query)),
+      swap: (to, step, condition) => this.#withJobs(({ deploys }) => deploys.swap(to, step, condition)),
       status: () => statusOf(this.#options, this),
       override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
       watchWorkers: (tell) => {

@@ -346,8 +346,8 @@ export abstract class BareWorker implements LogService {
   }
 
   /**
-   * Lets the services flush, and refuses calls with CLOSED from then on. Transfers leadership and stops. The port is free when
-   * this resolves.
+   * Lets the services flush, and refuses calls with CLOSED from then on. Transfers leadership and stops. If no worker on the same
+   * version of Node.js takes over, it first takes a snapshot of your state machine, for up to 25 s. The port is free when this resolves.
    * @example await worker.stop();
    * @throws Never.
    */

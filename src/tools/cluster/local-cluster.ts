@@ -83,6 +83,8 @@ export class LocalCluster {
   readonly processes = new Map<string, ServerProcess>();
   /** The script that servers run from their next start on. */
   program: string | undefined;
+  /** The same for the program of Node.js. */
+  node: string | undefined;
   readonly options: ServerOptions;
 
   /** Starts nothing. */
@@ -164,7 +166,7 @@ export class LocalCluster {
     const nodeFlags = [...(this.options.nodeFlags ?? []), ...ownNodeFlags];
     const { flags = [], descriptors, foreground, logDirectory, logPrefix = '' } = this.options;
     const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${logPrefix}${name}.log`);
-    const options = { name, nodeFlags, descriptors, foreground, logFile, program: this.program };
+    const options = { name, nodeFlags, descriptors, foreground, logFile, program: this.program, node: this.node };
     this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
   }
 

@@ -15,6 +15,8 @@ export const PROGRAM = join(import.meta.dirname, '..', '..', 'cli', 'main.js');
 export interface ProcessOptions {
   /** What errors call it. Default: its first argument. */
   readonly name?: string;
+  /** The program of Node.js. Default: that of this process. */
+  readonly node?: string | undefined;
   /** Flags for Node itself. */
   readonly nodeFlags?: readonly string[];
   /** The most file descriptors it may have (`ulimit -n`). */
@@ -72,7 +74,14 @@ export class ServerProcess {
     this.#log = logFile === undefined ? openUnnamedFile() : openSync(logFile, 'a+');
     this.#logStart = fstatSync(this.#log).size;
     const limited = descriptors === undefined ? [] : ['prlimit', `--nofile=${descriptors}:${descriptors}`];
-    const [command = '', ...rest] = [...within, ...limited, process.execPath, ...nodeFlags, program, ...args];
+    const [command = '', ...rest] = [
+      ...within,
+      ...limited,
+      options.node ?? process.execPath,
+      ...nodeFlags,
+      program,
+      ...args,
+    ];
     const child = spawn(command, rest, {
       detached: !foreground,
       env: environment(),

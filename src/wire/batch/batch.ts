@@ -22,6 +22,7 @@ import {
   isLoad,
   lastIndex,
   type PackRange,
+  type ReplayNote,
   type RestoreMark,
   type Swap,
   type Term,
@@ -42,6 +43,7 @@ import {
   entryLength,
   sessionHeaderAt,
 } from './entries.ts';
+import { defuseNote, encodeNoteSection, noteIn } from './replay-note.ts';
 import { writeSessionHeader } from './session-header.ts';
 
 export const BATCH_HEADER_BYTES = 56;
@@ -108,6 +110,7 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
   const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
   const { kind, term, firstIndex, timestampMillis } = place;
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
+  if (kind === 'synthetic') defuseNote(section);
   finishBatch(bytes, batch);
   offerHeadroom(bytes);
   return batch;
@@ -201,6 +204,10 @@ export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
   return { ...encodeBatch({ ...place, kind: 'swap', count: 1, section: encodeEntry(SWAP.encode(swap)) }), swap };
 }
 
+export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {
+  return { ...encodeBatch({ ...place, kind: 'synthetic', count: 1, section: encodeNoteSection(note) }), note };
+}
+
 export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
 
 /** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
@@ -229,6 +236,8 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   if (isBulk(kind))
     return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) }));
   if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES) return { ...batch, restored: readRestoreMark(batch) };
+  const note = kind === 'synthetic' && count === 1 ? noteIn(batchSection(batch.bytes)) : undefined;
+  if (note !== undefined) return { ...batch, note };
   if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
   if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;

@@ -84,18 +84,18 @@ test('a record that is given back waits for its delay, and maxPending holds back
   assert.equal(shown(await take(3)), '1×2 3×1');
 });
 
-test('records whose answer was lost come again', async () => {
+test('records whose answer was lost come again, and have used up no delivery', async () => {
   const { local, take } = await withJobs(2);
   valueIn(local, { kind: GROUP_OPERATION.receive, log: 'jobs', id: valueIn(local, OPEN), max: 2 });
   local.now += 100;
-  assert.equal(shown(await take(2)), '1×2 2×2');
+  assert.equal(shown(await take(2)), '1×1 2×1');
 });
 
 test('an exhausted record is a dead letter once, however many consumers find it', async () => {
   const { local, group, take, letters } = await withJobs(2, { maxDeliveries: 2, deadLetter: 'failed' });
   await take(2);
   local.now += 100;
-  const [one, two] = await take(2);
+  const [[one], [two]] = [await take(2), await take(2)];
   await two.ack();
   const early = { kind: GROUP_OPERATION.deadLetter, log: 'jobs', id: valueIn(local, OPEN), index: 1, record: job(1) };
   assert.equal(valueIn(local, early), 0, 'the last delivery has its time');
@@ -123,11 +123,12 @@ test('a dead letter that is refused stays, shows, and holds nothing up', async (
 });
 
 test('large records are received whole, and the largest can be a dead letter', async () => {
-  const { local, log, take, letters } = await withJobs(0, { maxDeliveries: 1, deadLetter: 'failed' });
+  const { log, take, letters } = await withJobs(0, { maxDeliveries: 1, deadLetter: 'failed' });
   const records = [1, 2, 3, 4].map((fill) => Buffer.alloc(1024 * 1024 - 64, fill));
   for (const record of records) await log.append(record);
-  assert.ok(Buffer.concat((await take(4)).map(({ bytes }) => bytes)).equals(Buffer.concat(records)));
-  local.now += 100;
+  const messages = await take(4);
+  assert.ok(Buffer.concat(messages.map(({ bytes }) => bytes)).equals(Buffer.concat(records)));
+  for (const message of messages) await message.release();
   await take(1);
   assert.ok(Buffer.concat((await letters()).map(({ bytes }) => bytes)).equals(Buffer.concat(records)));
 });
@@ -171,7 +172,7 @@ test('waiting consumers write nothing, and one record wakes one of them', async 
   await log.append(job(1));
   assert.equal(shown(await Promise.race(waiting)), '1×1');
   await turn();
-  assert.equal(local.index, before + 2);
+  assert.equal(local.index, before + 3);
   assert.ok(local.asked - asked < 10, `${local.asked - asked} queries`);
   stop.abort();
   assert.equal((await Promise.all(waiting)).flat().length, 1);
@@ -207,7 +208,7 @@ test('consumers that are woken and never come use up no delivery', async () => {
 test('a loop that is left gives back what it has not yielded', async () => {
   const { group, take } = await withJobs(3);
   for await (const message of group.consume({ max: 3 })) if (await message.ack()) break;
-  assert.equal(shown(await take(3)), '2×2 3×2');
+  assert.equal(shown(await take(3)), '2×1 3×1');
 });
 
 test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
@@ -219,7 +220,8 @@ test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
   assert.deepEqual([local.snapshot(), await group.status()], [snapshot, status]);
   assert.deepEqual([await one.ack(), await two.ack()], [true, false]);
   local.now += 100;
-  assert.equal(shown(await take(9)), '3×2 4×1');
+  assert.equal(shown(await take(9)), '3×2');
+  assert.equal(shown(await take(9)), '4×1');
   local.now += 100;
   assert.equal(shown(await take(9)), '4×2');
   assert.equal((await letters())[0]?.index, 3);

@@ -12,11 +12,13 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
+import type { StateMachine, StateMachineFactory } from '../../../src/node/machine/contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { MemoryPacks } from './memory-packs.ts';
 
 export class LocalLogs {
-  #machine = createNamedLogs();
+  readonly #create: StateMachineFactory;
+  #machine: StateMachine;
   now = 1000;
   /** Number of commands so far. */
   index = 0;
@@ -29,7 +31,9 @@ export class LocalLogs {
   readonly service: LogService;
   server: LogServer;
 
-  constructor() {
+  constructor(create: StateMachineFactory = createNamedLogs) {
+    this.#create = create;
+    this.#machine = create(undefined);
     const service: Partial<LogService> = {
       propose: async (command, options) => {
         if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
@@ -93,7 +97,7 @@ export class LocalLogs {
 
   /** Goes on with a new state machine from a snapshot of the old one. */
   restart(pieces = this.#pieces()): void {
-    this.#machine = createNamedLogs();
+    this.#machine = this.#create(undefined);
     this.#machine.restore?.(pieces);
     this.server.stop();
     this.server = this.#serve();

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { stream } from '@durable-streams/client';
 import { ANYBODY } from '../../../src/apps/streams/http/access.ts';
 import type { Exchange, Handler } from '../../../src/apps/streams/http/exchange.ts';
+import { systemClock } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 
@@ -18,6 +19,8 @@ function listen(handler: Handler, name: string, isFlowing = true) {
     begin: () => {},
     write: (chunk) => written.push(chunk) > 0 && reader.isFlowing,
     end: () => {},
+    needsLength: false,
+    abort: () => assert.fail('aborted'),
   };
   const text = (): string => written.join('');
   const data = (): string => [...text().matchAll(/^event: data\ndata:(.*)$/gm)].map((match) => match[1]).join('');
@@ -86,6 +89,16 @@ test('an EventSource that reconnects goes on after its last event', async (conte
   const last = await ask('POST', 's', { ...TEXT, 'stream-closed': 'true' }, 'unseen');
   const { text } = await ask('GET', 's?offset=-1&live=sse', { 'last-event-id': offset });
   assert.ok(text.startsWith(`event: data\ndata:unseen\nid:${last.offset}\n\n`), text);
+});
+
+test('a long poll waits as long as the reference server does', async (context) => {
+  const { ask } = await localStreams(context);
+  await ask('PUT', 's', TEXT);
+  const { mock } = context.mock.method(systemClock, 'setTimer');
+  const poll = ask('GET', 's?offset=now&live=long-poll');
+  const timer = await until('it waits for 30 s', () => mock.calls.find((call) => call.arguments[0] === 30_000));
+  timer.arguments[1]();
+  assert.equal((await poll).status, 204);
 });
 
 test('a port that stops ends the events, and answers the long polls', async (context) => {

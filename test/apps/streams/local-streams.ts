@@ -1,7 +1,9 @@
 /** Durable Streams without a cluster: a real port and the real handlers, over named logs in this process. */
 import type { TestContext } from 'node:test';
 import type { Handler } from '../../../src/apps/streams/http/exchange.ts';
+import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';
 import { StreamsHandler } from '../../../src/apps/streams/server.ts';
+import type { StateMachineFactory } from '../../../src/machine.ts';
 import { LocalLogs } from '../logs/local-logs.ts';
 import { openHttp } from './http/ports.ts';
 
@@ -15,13 +17,17 @@ export const producer = (epoch: number, sequence: number, id = 'p') => ({
   'producer-seq': String(sequence),
 });
 
-export async function localStreams(context: TestContext) {
-  const local = new LocalLogs();
+export async function localStreams(
+  context: TestContext,
+  options: Partial<HttpPortOptions> = {},
+  machine?: StateMachineFactory,
+) {
+  const local = new LocalLogs(machine);
   local.now = Date.now();
   const handler: Handler = new StreamsHandler(local.service);
   const port = await openHttp(
     context,
-    {},
+    options,
     (exchange) => handler.handle(exchange),
     () => handler.close(),
   );
@@ -33,5 +39,5 @@ export async function localStreams(context: TestContext) {
     const header = (wanted: string): string => response.headers.get(wanted) ?? '';
     return { status, header, offset: header('stream-next-offset'), text: await response.text() };
   };
-  return { local, handler, url, ask };
+  return { local, handler, port, url, ask };
 }

@@ -29,6 +29,7 @@ test('an offset holds up to the restored end, and one beyond it is told where th
   const waiting = ask('GET', `s?offset=${kept.offset}&live=long-poll`);
   const { offset } = await ask('POST', 's', { ...TEXT, 'if-match': kept.offset }, 'C');
   assert.deepEqual([(await waiting).text, (await waiting).offset], ['C', offset]);
+  assert.ok(kept.offset < offset, 'offsets sort as text across epochs');
   assert.match((await ask('GET', `s?offset=${lost.offset}`)).text, new RegExp(`restore has lost .* ${kept.offset}`));
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': lost.offset }, 'd')).status, 412);
 });

@@ -71,6 +71,14 @@ test('an offset of a deleted stream is refused by its successor', async (context
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': offset }, 'x')).status, 412);
 });
 
+test('a position plus 1 skips no record, also at the beginning and at the tail', async (context) => {
+  const { ask } = await localStreams(context);
+  const answers = [await ask('PUT', 's', TEXT), await ask('POST', 's', TEXT, 'a'), await ask('POST', 's', TEXT, 'b')];
+  const plusOne = (offset: string) => offset.replace(/\d+$/, (position) => `${Number(position) + 1}`.padStart(16, '0'));
+  const texts = answers.map(async ({ offset }) => (await ask('GET', `s?offset=${plusOne(offset)}`)).text);
+  assert.deepEqual(await Promise.all(texts), ['ab', 'b', '']);
+});
+
 test('a fork takes the offsets of what it has inherited, and no others', async (context) => {
   const { ask } = await localStreams(context);
   const from = (source: string) => ({ 'stream-forked-from': `/v1/stream/${source}` });
@@ -131,7 +139,7 @@ test('what is malformed gets its 4xx and reaches no log', async (context) => {
     [400, 'POST', 's', { ...JSON_TYPE, 'stream-seq': 'x'.repeat(256) }, '1'],
     [400, 'POST', 's', producer(0, 0, 'é'), '1'],
     [413, 'POST', 's', JSON_TYPE, `[${'1,'.repeat(250_000)}1]`],
-    [400, 'GET', 's?offset=0000000000000001_0000000000000000'],
+    [400, 'GET', 's?offset=0000000000000000_0000000000000002'],
     [400, 'GET', 's?offset=-1&live=yes'],
   ];
   for (const [status, ...request] of cases)
@@ -210,8 +218,7 @@ test('a body of up to 16 MiB is one record', async (context) => {
   const text = `${'€'.repeat((2 ** 24 - 1) / 3)}.`;
   assert.equal((await ask('PUT', 's', TEXT, 'before')).status, 201);
   assert.equal((await ask('POST', 's', TEXT, text)).status, 204);
-  const first = await ask('GET', 's');
-  assert.ok(first.text + (await ask('GET', `s?offset=${first.offset}`)).text === `before${text}`);
+  assert.ok((await ask('GET', 's')).text === `before${text}`);
   assert.equal((await local.logs.log('s').status()).lastIndex, 2);
 });
 

@@ -13,7 +13,8 @@ const moduleOf = (text: string): URL => pathToFileURL(join(writeTree({ 'machine.
 const typed = ({ top = '', body = '', peek = '' }): string => `
   import { defineMachine, Refusal } from 'scriptorium/machine'; ${top}
   export default defineMachine({ name: 'faulty', state: () => ({ isOpen: false, value: 0 }),
-    timers: (command) => ({ later: command((state) => { state.value = performance.now(); }) }),
+    timers: (command) => ({ later: command((state) => { state.value = performance.now(); }),
+      expire: command((state, _, { emit }) => emit('ledger', { cents: 5n })) }),
     commands: (command) => ({
       open: command((state) => { state.isOpen = true; }),
       act: command((state, _, context) => { if (!state.isOpen) throw new Refusal('SHUT'); ${body} }),
@@ -62,11 +63,18 @@ const FAULTS = [
     message: /performance\.now\(\)/,
   },
   {
+    name: 'a timer that throws after ten years',
+    text: typed({ body: "context.after(10 * 365 * 86_400_000, 'expire');" }),
+    kind: 'failed-timer',
+    length: 3,
+    message: /expire: .*bigint/,
+  },
+  {
     name: 'an instance of a class in the state',
     text: typed({ top: 'class Price {}', body: 'state.value = new Price();' }),
     kind: 'snapshot',
     steps: [OPEN, ACT],
-    message: /Price.*machine\.ts:7/,
+    message: /Price.*machine\.ts:8/,
   },
   {
     name: 'the clock in a machine of bytes',

@@ -36,11 +36,17 @@ test('timers fire at their due times, to the millisecond, over years and failove
   await assert.rejects(commands.tick('soon'), { code: 'INVALID_INPUT' });
 });
 
-test('an advance runs a chain of timers without delays to its end, or says that it has none', async (context) => {
+test('an advance tells of a timer that throws, and runs a chain of timers without delays to its end, or says that it has none', async (context) => {
   const cluster = await testCluster(restless);
   context.after(cluster.close);
+  const start = cluster.clock.now;
+  await cluster.client.commands.hurry();
+  const failure = { code: 'COMMAND_FAILED', message: /stumble: .*too early \(restless\.[jt]s:\d+\)/ };
+  await assert.rejects(cluster.clock.advance(5000), failure);
+  assert.equal(cluster.clock.now, start + 10);
   await cluster.client.commands.step(20);
-  await cluster.clock.advance(1);
+  await cluster.clock.advance(1000);
+  assert.equal((await cluster.client.failedTimers.list().next()).done, true);
   assert.equal(await cluster.client.queries.steps(), 21);
   await cluster.client.commands.step(Number.MAX_SAFE_INTEGER);
   await assert.rejects(cluster.clock.advance(1), { code: 'STATE_MACHINE_FAILED', message: /without delay/ });

@@ -3,29 +3,23 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { z } from 'zod';
-import { QUERY } from '../../../src/apps/logs/format/queries.ts';
-import { encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { timersService } from '../../../src/apps/typed/server/services.ts';
 import { MAX_FIRED_PER_ENTRY, TimerTable } from '../../../src/apps/typed/timers/table.ts';
-import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { MemoryUse } from '../../../src/core/types.ts';
-import { defineMachine } from '../../../src/machine.ts';
-import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import { defineMachine, type FailedTimer, machineClient } from '../../../src/machine.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
 import type { LogService, WorkerContext } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { Running } from './runtime/running.ts';
 
 const INPUT = Uint8Array.of(7);
 
 function fire(table: TimerTable, now: number): string[] {
   const names: string[] = [];
-  table.fireDue(
-    now,
-    ({ command }) => names.push(command),
-    () => assert.fail('a timer has failed'),
-  );
+  table.fireDue(now, ({ command }) => names.push(command));
   return names;
 }
 
@@ -84,11 +78,11 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
   assert.deepEqual(
     [...table.snapshot()].map((piece) => Buffer.from(piece).toString('hex')),
     [
-      '010100000000000000000000000000000001000000000000000000000000000000',
-      '02000000000000000000000000000000020000006300010200000069000100000007',
+      '02010000000000000000000000000000000100000000000000000000000000000000',
+      '0200000000000000000000000000000002000000630001020000006900010000000700',
     ],
   );
-  assert.equal(table.digest(), '31541ff7');
+  assert.equal(table.digest(), '2867c722');
 });
 
 test('an entry fires a bounded number, and none that it has set itself', () => {
@@ -102,11 +96,11 @@ test('an entry fires a bounded number, and none that it has set itself', () => {
   const again = (): void => chain.after(1, 0, `${runs++}`, INPUT);
   again();
   chain.commit();
-  chain.fireDue(1, again, () => {});
+  chain.fireDue(1, again);
   assert.equal(runs, 2);
 });
 
-test('a timer that throws is reported once, changes nothing, and holds up no other', () => {
+test('a timer that throws changes nothing, and holds up no other', () => {
   const table = new TimerTable();
   for (const name of ['bad', 'good']) table.after(1, 1, name, INPUT, name);
   table.commit();
@@ -117,9 +111,15 @@ test('a timer that throws is reported once, changes nothing, and holds up no oth
     table.after(2, 5, 'bad', INPUT);
     throw new Error('broken');
   };
-  table.fireDue(2, run, ({ command }) => seen.push(`${command} failed`));
-  assert.deepEqual(seen, ['bad failed', 'good ran']);
-  assert.deepEqual(table.figures, { pending: 0, nextMillis: null, failed: 1, lastFailure: 'bad: broken' });
+  table.fireDue(2, run);
+  assert.deepEqual(seen, ['good ran']);
+  assert.deepEqual(table.figures, {
+    pending: 1,
+    nextMillis: 1002,
+    failed: 1,
+    unresolved: 1,
+    lastFailure: 'bad: broken',
+  });
 });
 
 test('a timer that ends the state machine is given up after a second skip, and the others fire', () => {
@@ -127,13 +127,14 @@ test('a timer that ends the state machine is given up after a second skip, and t
   for (const name of ['before', 'poison', 'after', 'later', 'last'])
     table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
   table.commit();
-  const failed: string[] = [];
-  const skip = (): void => table.skipped(2, ({ command }) => failed.push(command));
+  const skip = (): void => table.skipped(2);
   skip();
   table = copyOf(table);
   assert.deepEqual(fire(table, 2), ['before']);
   skip();
-  assert.deepEqual([fire(table, 2), fire(table, 10), failed], [['after'], ['later', 'last'], ['poison']]);
+  assert.deepEqual([fire(table, 2), fire(table, 1e9)], [['after'], ['later', 'last']]);
+  assert.match(`${table.figures.lastFailure}`, /^poison: .*skipped/);
+  assert.deepEqual([table.resolve([1], 1e9), fire(table, 1e9)], [1, ['poison']]);
 });
 
 test('a delay that is no time is refused', () => {
@@ -208,45 +209,103 @@ test('timers fire when memory is full, but wait, and say why, when it is nearly 
   assert.deepEqual(await pass(150), [3, 2]);
 });
 
+test('the leader writes nothing while timers wait for the packer, and says why they are late', async () => {
+  const { set, pass, job } = leader();
+  set(1);
+  job.applied({ pending: 1, nextMillis: 2, failed: 0, lastFailure: null, mustWait: true });
+  assert.deepEqual(await pass(100), [0, 0]);
+  assert.match(Object(job.status()?.figures).firingError, /wait to be packed/);
+  set(5000);
+  assert.deepEqual(await pass(1), [1, 1]);
+});
+
 // What becomes of timers inside a whole typed state machine.
 
-const create = defineMachine({
-  name: 'failing',
-  state: () => ({}),
-  timers: (command) => ({
-    broken: command(z.unknown(), (_state, _input, context) => {
-      context.emit('out', 'never seen');
-      throw new Error('broken');
+const billing = (wording: string) =>
+  defineMachine({
+    name: 'billing',
+    state: () => ({ isBroken: true }),
+    events: { bills: z.literal('sent'), reports: 'bytes' },
+    timers: (command) => ({
+      bill: command(z.unknown(), ({ isBroken }, _input, { emit }) => {
+        emit('bills', 'sent');
+        if (isBroken) throw new Error(wording);
+      }),
+      report: command((_state, _input, { emit }) => emit('reports', new Uint8Array(2 ** 20))),
     }),
-  }),
-  commands: (command) => ({
-    set: command(z.unknown(), (_state, input, { after }) => after(5, 'broken', input, { id: 'i' })),
-  }),
+    commands: (command) => ({
+      set: command(z.tuple([z.string(), z.unknown()]), (_state, [id, input], { after }) =>
+        after(5, 'bill', input, { id }),
+      ),
+      cancel: command(z.string(), (_state, id, { cancel }) => cancel(id)),
+      plan: command((_state, _input, { after }) => after(5, 'report')),
+      mend: command((state) => {
+        state.isBroken = false;
+      }),
+    }),
+  });
+
+const figuresIn = ({ machine }: Running) => Object(machine.report?.().timers);
+
+/** Returns the pause before each entry. */
+function fireAll(running: Running): number[] {
+  const pauses: number[] = [];
+  for (let next = figuresIn(running).nextMillis; next !== null; next = figuresIn(running).nextMillis) {
+    pauses.push(next - running.nowMillis);
+    running.nowMillis = next;
+    running.apply(Uint8Array.of(TYPED_COMMAND.fire));
+  }
+  return pauses;
+}
+
+async function failedIn(running: Running): Promise<FailedTimer[]> {
+  const all: FailedTimer[] = [];
+  for await (const timer of machineClient(running.service).failedTimers.list()) all.push(timer);
+  return all;
+}
+
+test('a timer that throws is tried again with growing pauses, kept with its error, and fires once on request', async () => {
+  const [first, elsewhere] = [new Running(billing('a bad row')), new Running(billing('other words'))];
+  for (const running of [first, elsewhere]) {
+    running.call('set', ['i', 5n]);
+    assert.deepEqual(fireAll(running), [5, ...[1, 2, 4, 8, 16, 32, 64, 128, 256].map((seconds) => seconds * 1000)]);
+  }
+  const running = new Running(billing('still bad'), first);
+  assert.equal(running.machine.digest?.(), elsewhere.machine.digest?.());
+  const { error, ...kept } = (await failedIn(running))[0]!;
+  assert.deepEqual(kept, { number: 0, name: 'bill', id: 'i', input: 5n, attempts: 10, nextMillis: null });
+  assert.match(error, /a bad row \(timers\.test\.[jt]s:\d+\)/);
+  assert.match(figuresIn(running).lastFailure, /a bad row/);
+
+  const { retry } = machineClient(running.service).failedTimers;
+  assert.deepEqual([await retry([0, 0, 7]), fireAll(running)], [1, [0]]);
+  assert.match((await failedIn(running))[0]!.error, /still bad/);
+  running.call('mend');
+  assert.deepEqual([await retry([0]), fireAll(running), await retry([0])], [1, [0], 0]);
+  assert.deepEqual([running.records('bills'), await failedIn(running)], [['"sent"'], []]);
 });
 
-const at = (timestampMillis: number) => ({ index: timestampMillis, term: 1, timestampMillis, random: () => 0 });
-const set = (machine: StateMachine, input: unknown, now: number): unknown =>
-  machine.apply(encodeCalls(TYPED_COMMAND.calls, [{ name: 'set', key: '', input: encodeValue(input) }]), at(now));
-const logsOf = (machine: StateMachine): string => Buffer.from(machine.read(Uint8Array.of(QUERY.list, 0, 0))).toString();
-const stateOf = (machine: StateMachine): string =>
-  Buffer.concat(Array.from(machine.snapshot?.() ?? [], (it) => Buffer.from(it))).toString();
-
-test('a timer that throws fires before the next command, and leaves nothing but a record in failed-timers', () => {
-  const machine = create(undefined);
-  set(machine, { seat: 1 }, 10);
-  set(machine, new Map(), 15);
-  machine.apply(Uint8Array.of(TYPED_COMMAND.fire), at(20));
-  assert.equal(logsOf(machine), '\x0dfailed-timers');
-  assert.ok(stateOf(machine).includes('{"name":"broken","id":"i","dueMillis":15,"input":{"seat":1}}'));
-  assert.ok(stateOf(machine).includes('{"name":"broken","id":"i","dueMillis":20}'));
-  assert.match(Object(machine.report?.().timers).lastFailure ?? '', /^broken: .*broken/);
+test('failed timers are listed in pages, and end when they are cancelled, replaced or dropped', async () => {
+  const running = new Running(billing('a bad row'));
+  for (let id = 0; id < 30; id++) running.call('set', [`${id}`, new Uint8Array(id === 29 ? 70_000 : 60_000)]);
+  fireAll(running);
+  assert.deepEqual(running.call('cancel', '0'), ['returned', true]);
+  running.call('set', ['1', null]);
+  assert.equal(await machineClient(running.service).failedTimers.drop([2, 30]), 1, 'the new one has not failed');
+  assert.deepEqual(
+    (await failedIn(running)).map((timer) => [timer.number, 'input' in timer]),
+    Array.from({ length: 27 }, (_, at) => [at + 3, at < 26]),
+  );
 });
 
-test('a timer whose entry is skipped twice is recorded there too', () => {
-  const machine = create(undefined);
-  set(machine, 1, 10);
-  machine.skipped?.(at(15));
-  assert.equal(logsOf(machine), '');
-  machine.skipped?.(at(16));
-  assert.deepEqual([logsOf(machine), Object(machine.report?.().timers).pending], ['\x0dfailed-timers', 0]);
+test('timers wait while 64 MiB of records are in memory, and none fails for it', async () => {
+  const running = new Running(billing(''));
+  for (let count = 0; count < 70; count++) running.call('plan');
+  running.nowMillis += 5;
+  for (let count = 0; count < 2; count++) running.apply(Uint8Array.of(TYPED_COMMAND.fire));
+  assert.deepEqual([figuresIn(running).pending, figuresIn(running).mustWait], [6, true]);
+  const reports = machineClient(running.service).logs.log('reports');
+  await reports.truncatePrefix(64);
+  fireAll(running);
+  assert.deepEqual([(await reports.status()).lastIndex, figuresIn(running).failed], [70, 0]);
 });

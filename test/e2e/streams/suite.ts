@@ -7,8 +7,12 @@ const { now } = Date;
 const parity = Number(process.env.STREAMS_PARITY);
 Date.now = () => Math.floor(now() / 2) * 2 + parity;
 
+// Some tests wait for a long poll to end, and not for 30 s. The reference server is also given a shorter time for them.
+const shortened = (url: string | URL | Request) =>
+  typeof url === 'string' && url.includes('live=long-poll') ? `${url}&timeout=4` : url;
+
 // One test computes for so long that the server may close an idle connection. The client must see that before it uses one.
 const { fetch } = globalThis;
-globalThis.fetch = (...request) => nextTurn().then(() => nextTurn().then(() => fetch(...request)));
+globalThis.fetch = (url, options) => nextTurn().then(() => nextTurn().then(() => fetch(shortened(url), options)));
 
 runConformanceTests({ baseUrl: process.env.STREAMS_URL as string });

@@ -124,6 +124,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => named.group(it), missing('name')],
   [(it) => named.group('mail', it), [...ALWAYS, [{ ackMillis: 0 }, /^ackMillis: /], [{ from: 'now' }, /^from: /]]],
   [(it) => named.group('mail').receive(it), [...ALWAYS, [{ max: 0 }, /^max: /]]],
+  [(it) => named.group('mail').work(() => {}, it), [...ALWAYS, [{ concurrency: 0 }, /^concurrency: /]]],
   [(it) => named.group('mail').consume(it).next(), ALWAYS],
   [(it) => logs.list(it).next(), [...ALWAYS, [{ prefix: 1 }, /^prefix: /]]],
 ];

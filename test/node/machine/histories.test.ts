@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
+import { MACHINE_RUNTIME, OLDEST_RUNTIME_VERSION, RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
 import { hashOfVersion, namingCommand } from '../../../src/node/machine/code.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
@@ -15,14 +16,25 @@ function assertSame(machine: StateMachine, steps: readonly string[], first: numb
   }
 }
 
+function assertGolden(path: string, create: () => StateMachine): void {
+  const { before, snapshot, after } = JSON.parse(readFileSync(path, 'utf8')) as History;
+  assertSame(create(), [...before, ...after], 1);
+  const restored = create();
+  restored.restore?.(snapshot.map((piece) => Buffer.from(piece, 'base64')));
+  assertSame(restored, after, 1 + before.length);
+}
+
 for (const { name, version, path, create } of MACHINES)
-  test(`${name}, version ${version}: the golden history is answered as it was, also from its snapshot`, () => {
-    const { before, snapshot, after } = JSON.parse(readFileSync(path, 'utf8')) as History;
-    assertSame(create(), [...before, ...after], 1);
-    const restored = create();
-    restored.restore?.(snapshot.map((piece) => Buffer.from(piece, 'base64')));
-    assertSame(restored, after, 1 + before.length);
-  });
+  test(`${name}, version ${version}: the golden history is answered as it was, also from its snapshot`, () =>
+    assertGolden(path, create));
+
+test('the typed runtime answers for a bundle of each version that it loads as that version did', async () => {
+  const { path, create } = MACHINES.find(({ name }) => name === 'typed runtime')!;
+  for (let version = OLDEST_RUNTIME_VERSION; version <= RUNTIME_VERSION; version++) {
+    await MACHINE_RUNTIME.load(`// typed runtime ${version}\n`, async () => {});
+    assertGolden(path.replace(/\d+\.json$/, `${version}.json`), create);
+  }
+});
 
 test('a log of another version is refused', async () => {
   const { name, version, module } = KEY_VALUE_STORE;

@@ -56,11 +56,24 @@ function groupCommand(random: Random, index: number): Uint8Array {
   const [log, id, record] = ['jobs', 1, Buffer.from('job')];
   const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
   if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
-  const kind = random.pick([GROUP_OPERATION.ack, GROUP_OPERATION.extend, GROUP_OPERATION.release]);
+  const kind = random.pick([
+    GROUP_OPERATION.ack,
+    GROUP_OPERATION.extend,
+    GROUP_OPERATION.release,
+    GROUP_OPERATION.cancel,
+  ]);
   const some = random.integer(1, 4);
   const operations: Operation[] = [
     { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records: [record] },
     { kind: GROUP_OPERATION.receive, log, id, max: 2 },
+    ...[1, 2, 3, 4].map((at) => ({
+      kind: random.pick([GROUP_OPERATION.deliver, GROUP_OPERATION.deliverShared]),
+      log,
+      id,
+      index: at,
+      token: index,
+      millis: settings.ackMillis,
+    })),
     { kind, log, id, index: some, token: index, millis: STEP_MILLIS },
     { kind: GROUP_OPERATION.deadLetter, log, id, index: random.integer(1, 4), record },
   ];

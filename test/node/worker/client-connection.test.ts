@@ -23,6 +23,7 @@ const UNASKED: ClientBackend = {
   skip: () => assert.fail('nothing is skipped'),
   override: () => assert.fail('nothing is overridden'),
   swap: () => assert.fail('nothing is swapped'),
+  preview: () => assert.fail('nothing is swapped'),
   takeSnapshot: () => assert.fail('no snapshot is asked for'),
 };
 

@@ -33,7 +33,7 @@ describe('the snapshot of a small state under a heavy load', () => {
     });
     await loadUntil(() => stored.includes(false));
     assert.doesNotMatch(warnings.join(), /threw/);
-    await worker.stop();
+    await worker.kill();
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 
@@ -44,7 +44,7 @@ describe('the snapshot of a small state under a heavy load', () => {
     const entry = Buffer.alloc(MIB / 2);
     while (!stored.includes(false)) await client.proposeSynthetic(entry, { deadlineMillis: 600_000 });
     assert.equal(stored[0], true);
-    await worker.stop();
+    await worker.kill();
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 

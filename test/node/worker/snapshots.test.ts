@@ -65,7 +65,7 @@ test('if the scribes hold nothing that rebuilds the state, it is stored as it se
   await until('the log to be dropped', () => (scribe.status().logStart.index === id.index ? true : undefined));
   await sell(worker, '1C');
   await worker.takeSnapshot();
-  await worker.stop();
+  await worker.kill();
   const next = await startWorker();
   for (const seat of ['1A', '1B', '1C']) assert.equal(await ask(next, seat), 'true');
 });

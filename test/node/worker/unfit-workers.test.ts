@@ -34,7 +34,7 @@ test('a worker that cannot restore the newest snapshot starts from the one befor
   const id = { ...good.id, index: await sell(worker, '1B') };
   const useless = await storeSnapshot(contacts, contacts.scribes, 1, { ...good, id }, [Uint8Array.of(1)]);
   await markProven(contacts, contacts.scribes, 1, useless, { bytes: 2 ** 30, millis: 2 ** 30 });
-  await worker.stop();
+  await worker.kill();
   const next = await startWorker();
   for (const seat of ['1A', '1B']) assert.equal(await ask(next, seat), 'true');
 });

@@ -129,6 +129,12 @@ describe('the overview', () => {
     assert.deepEqual(outages([LED_BY_W1, LOST_W1, leads]), [], 'a quick failover');
   });
 
+  test('says that a worker leads again if it has succeeded itself', () => {
+    const history = remembers(event('leader', 70_000, { who: 'w2', term: LED_BY_W1.term + 1 }));
+    const { figures } = describeOverview(overviewOf(cluster(leaderSince('elected'), [scribe('a', { history })])));
+    assert.equal(figures.find(({ label }) => label === 'Last failover')?.note, 'w2 leads again');
+  });
+
   test('tells an event once that several servers have seen', () => {
     const seen = remembers(LOST_W1, event('snapshot', 5000, { detail: 'up to entry 9' }));
     const all = ['a', 'b', 'c'].map((id) => scribe(id, { history: seen }));

@@ -10,6 +10,7 @@ import { formatTokenFile } from '../../../src/apps/streams/http/token-file.ts';
 import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { serveAdmin, serveStreams } from '../../../src/index.ts';
 import { NamedLogs } from '../../../src/logs.ts';
+import { machineClient } from '../../../src/machine.ts';
 import { openSecurity } from '../../../src/net/security.ts';
 import { swapMachine } from '../../../src/ops/operator/control/swap.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
@@ -69,7 +70,7 @@ test('a failed timer, a stopped group and a lost token file show until they are 
 
   renameSync(`${tokens}.away`, tokens);
   await group.skipTrimmed();
-  await logs.log('failed-timers').truncatePrefix(1);
+  await machineClient(worker).failedTimers.drop([0], LONG);
   await until('all to end', () => worker.status().troubles?.length === 0 || undefined);
 
   const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };

@@ -23,6 +23,7 @@ const COPIED = [
   'base/event-queue.js',
   'base/keep-shape.js',
   'base/wake-timer.js',
+  'node/machine/code.js',
   'node/machine/tasks.js',
   'wire',
   'node/scribe',

@@ -27,6 +27,7 @@ const request = (handler: Handler, method: string, target: string, headers: Resp
     void handler.handle({
       ...{ scheme: 'http', method, path: `/v1/stream/${name}`, query, body: Buffer.from(body), caller: ANYBODY },
       ...{ isAborted: false, onAbort: null, onDrain: null, respond, begin: respond, write: () => false, end() {} },
+      ...{ needsLength: false, abort() {} },
       header: (wanted) => (wanted === 'content-type' ? 'text/plain' : headers[wanted]),
     });
   });
@@ -97,7 +98,7 @@ async function recoverFrom(scene: Scene, user: User, survivor: Scribe): Promise<
   return await startUser(scene);
 }
 
-async function rebuildFromSnapshot(scene: Scene): Promise<void> {
+export async function rebuildFromSnapshot(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   demand(await world.until(30_000, () => snapshot(scene)), PROGRESS, () => 'no snapshot');
   for (const worker of cluster.workers) cluster.kill(worker);

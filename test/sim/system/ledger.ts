@@ -16,6 +16,8 @@ export interface Traits {
   readonly onlyOn?: string;
   /** The only worker that survives `POISON`, as if it had more memory. */
   readonly survivesOn?: string;
+  /** It lists the version of Node.js in place of its own, as if each V8 computed every command differently. */
+  readonly dependsOnNode?: boolean;
 }
 
 /** The number of a command that ends the thread. */
@@ -31,7 +33,9 @@ export function answerTo(lines: readonly Line[]): string {
   return `${lines.length} ${lines.at(-1)} ${hash}`;
 }
 
-function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom, onlyOn, survivesOn }: Traits): StateMachine {
+function ledger(traits: Traits): StateMachine {
+  const { hasDigest, ballastBytes, flaw, flawFrom, onlyOn, survivesOn } = traits;
+  const version = traits.dependsOnNode ? Number(process.version) : traits.version;
   if (onlyOn !== undefined && onlyOn !== process.title) throw new Error('a package is not installed');
   let lines: Line[] = [];
   const shows = (one: Traits['flaw']): boolean => flaw === one && lines.length >= flawFrom;

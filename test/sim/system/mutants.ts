@@ -4,8 +4,11 @@ import type { Patch } from '../mutants/patched-core.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
+import { REPLAY_MUTANTS } from './replay-mutants.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
+import { ROLLBACK_MUTANTS } from './rollback-scenario.ts';
 import type { ScenarioName } from './scenarios.ts';
+import { TIMER_MUTANTS } from './timer-scenarios.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 
 export interface SystemMutant {
@@ -27,7 +30,10 @@ const WRONG_ORIGIN = {
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
+  ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
+  ...TIMER_MUTANTS,
+  ...ROLLBACK_MUTANTS,
   ...RESTART_MUTANTS,
   ...CLOCK_MUTANTS,
   {
@@ -55,7 +61,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'poison',
     caughtBy: 'apply-order',
     seed: 1,
-    patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'poison.stuckAt === index ||', replace: '' }],
+    patches: [{ file: 'node/worker/apply/admin-commands.js', find: '(poison.stuckAt ?? 0) >= index ||', replace: '' }],
   },
   {
     name: 'a worker that has stopped takes over from another one that has stopped',

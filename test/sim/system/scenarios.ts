@@ -14,7 +14,9 @@ import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scen
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
+import { divergedReplay, nodeUpgrade } from './replay-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
+import { rollback } from './rollback-scenario.ts';
 import {
   foreignPacks,
   lastHolder,
@@ -43,6 +45,7 @@ import {
   snapshot,
   writeWithinBounds,
 } from './stage.ts';
+import { failingTimers } from './timer-scenarios.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
@@ -477,6 +480,8 @@ export const SCENARIOS = {
   poison,
   lateSkip,
   missedSwap,
+  nodeUpgrade,
+  divergedReplay,
   reusedAddress,
   clocks,
   loneClock,
@@ -493,6 +498,8 @@ export const SCENARIOS = {
   restore,
   epochs,
   heldRestore,
+  failingTimers,
+  rollback,
   members,
   zoneLoss,
   spares,

@@ -36,6 +36,8 @@ export class World {
   leaptMillis = 0;
   /** Added to the wall clock of the processes of a name. */
   readonly clockErrors = new Map<string, number>();
+  /** The version of Node.js with which the process of a name is started from now on, if it is not 20. */
+  readonly nodeMajors = new Map<string, number>();
   #ticks: (() => void)[] = [];
   #end: (failure: unknown) => void = () => {};
 

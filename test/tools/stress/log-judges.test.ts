@@ -80,17 +80,20 @@ describe('the judge of a consumer group', () => {
     slow([job(1, 1)]);
     it.mayBeAcknowledged(2);
     it.forget(3);
+    it.handled(job(3, 1));
     it.deadLetter(job(3, 3));
     it.finish(3);
   });
 
   test('finds a delivery that two got', () => finds(/two consumers/, () => receive(judge(), 3, 2)));
-  test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(judge(), 3, 4)));
+  test('finds a delivery too many', () => finds(/delivery 5 of 3/, () => receive(judge(), 3, 5)));
   test('finds a forgotten acknowledgement', () => finds(/after it was acknowledged/, () => receive(judge(), 2, 2)));
   test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(judge(), 3, 1)));
-  test('finds jobs out of order', () => finds(/first delivered after job 2/, () => receive(judge(), 1, 1)));
+  test('finds jobs out of order', () =>
+    finds(/first delivered after job 5/, () => judge().beginReceive()([job(5, 1), job(4, 1)])));
   test('finds a stale acknowledgement that counts', () => finds(/a later one/, () => judge().acknowledged(job(3, 1))));
   test('finds a job with two ends', () => finds(/is a dead letter now/, () => judge().deadLetter(job(2, 3))));
+  test('finds a dead letter that never ran', () => finds(/no handler has seen/, () => judge().deadLetter(job(4, 3))));
   test('finds an early dead letter', () => finds(/after 2 deliveries/, () => judge().deadLetter(job(3, 2))));
 
   test('finds a skipped job, also among those that it may forget', () => {

@@ -54,6 +54,7 @@ test('streams and consumer groups, while all servers are killed and the archive 
   for (const what of [
     'streams: messages read live',
     'groups: delivered again',
+    'groups: handled by work',
     'packs written, at least',
     'archive: objects harmed for good',
     'archive: entries restored, at least',

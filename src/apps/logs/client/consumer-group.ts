@@ -1,38 +1,44 @@
 /**
- * A consumer group, as its consumers see it. To receive is to wait for an offer (a read), to take records (an operation,
- * whose answer is only a token), and to read what the token stands for.
+ * A consumer group, as its consumers see it. To receive is to wait for an offer (a read), to reserve records (an operation,
+ * whose answer is only a token), to read what the token stands for, and to count each delivery as it is handed out.
  */
 import {
   type CallOptions,
   checkArgument,
   isScriptoriumError,
   optionsCheck,
-  pause,
   rules,
   ScriptoriumError,
+  type Semaphore,
   systemClock,
 } from '../../../service.ts';
 import { MAX_STORED_BYTES } from '../format/body.ts';
-import { encodeDeadLetter } from '../format/dead-letter.ts';
+import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
 import {
-  DELIVERY,
-  DELIVERY_QUERY,
   FROM_END,
   fitsDeadLetter,
   GROUP_FIGURES,
+  GROUP_LETTERS,
   GROUP_OPERATION,
   GROUP_STATUS_QUERY,
   type GroupStatus,
+  LETTERS_QUERY,
+  type Letters,
   MAX_PENDING,
   OFFER,
   OFFER_QUERY,
   type Offer,
+  RESERVED,
+  RESERVED_QUERY,
+  SEND_BACK,
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
-import type { LogRecord } from '../format/queries.ts';
-import { ACK_MILLIS, Message } from './message.ts';
-import { readPage } from './page-fetcher.ts';
+import type { Decoder } from './decoder.ts';
+import { readLetters, readLocated } from './group-records.ts';
+import { ACK_MILLIS, Message, type SendSettlement } from './message.ts';
+import { Reservation, retry, type Taken } from './reservation.ts';
 import { groupGone, type Sender } from './sender.ts';
+import { WorkLoop, type WorkOptions } from './work.ts';
 
 /** Options of `NamedLog.group`. Those that are given replace the settings of a group that exists; the others stay. */
 export interface GroupOptions {
@@ -47,12 +53,13 @@ export interface GroupOptions {
    */
   readonly maxPending?: number;
   /**
-   * After so many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
+   * After so many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too. If
+   * a consumer falls silent over the last one while it may have had other records, there is one more, alone.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
   /**
-   * Name of the log that gets each exhausted record once. See `parseDeadLetter`.
+   * Name of the log that gets each exhausted record once. See `deadLetters`.
    * @defaultValue none
    */
   readonly deadLetter?: string;
@@ -66,7 +73,7 @@ export interface GroupOptions {
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * Maximum number of records that are taken at once: 1 to 1,000. The deadlines of all of them begin then.
+   * Maximum number of records that are taken at once: 1 to 1,000. The deadline of each begins when it is handed out.
    * @defaultValue 1
    */
   readonly max?: number;
@@ -86,7 +93,16 @@ export interface ReceiveOptions extends ConsumeOptions {
   readonly waitMillis?: number;
 }
 
+/** What `retryDeadLetters` has done. */
+export interface Retried {
+  /** Number of dead letters that it has sent back. */
+  readonly count: number;
+  /** Some are left, since 10,000 that were sent back wait already. Call again when the group has worked on those. */
+  readonly hasMore: boolean;
+}
+
 interface GroupAccess {
+  readonly suspects: Semaphore;
   readonly sender: Sender;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
@@ -94,7 +110,6 @@ interface GroupAccess {
 /** A longer wait is made of several, so that a worker that has fallen silent is noticed. */
 const LONGEST_WAIT_MILLIS = 10_000;
 const ANSWER_MILLIS = 5000;
-const RETRY_MILLIS = 100;
 
 const A_NAME = rules.matching('1 to 200 characters of ASCII without spaces', NAME);
 const CONSUME_RULES = { max: rules.integer(1, 1000), signal: rules.SIGNAL };
@@ -109,16 +124,17 @@ const checkGroupOptions = optionsCheck<GroupOptions>({
 });
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */
-export class ConsumerGroup {
+export class ConsumerGroup<Value = Uint8Array> {
   readonly name: string;
   readonly #log: string;
   readonly #options: GroupOptions;
   readonly #access: GroupAccess;
+  readonly #decode: Decoder<Value>;
   /** Kept for good, so that a later group of the same name is never taken for this one. */
   #id: Promise<number> | null = null;
 
   /** @internal */
-  constructor(log: string, name: string, options: GroupOptions, access: GroupAccess) {
+  constructor(log: string, name: string, options: GroupOptions, access: GroupAccess, decode: Decoder<Value>) {
     checkArgument('name', name, A_NAME);
     checkGroupOptions(options);
     if ((options.maxDeliveries === undefined) !== (options.deadLetter === undefined))
@@ -128,10 +144,11 @@ export class ConsumerGroup {
     this.#log = log;
     this.#options = { ...options };
     this.#access = access;
+    this.#decode = decode;
   }
 
   /**
-   * Makes the group; the log need not exist yet. `receive` and `consume` do that too.
+   * Makes the group; the log need not exist yet. `work`, `receive` and `consume` do that too.
    * @example await orders.group('mail', { from: 'end' }).create();
    * @throws FULL, also beyond 100 groups in a log; NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -141,47 +158,114 @@ export class ConsumerGroup {
   }
 
   /**
-   * Resolves with the oldest records that nobody holds, as soon as there is one; with none if the time is up. If it
-   * rejects, records that it may have taken are delivered again after `ackMillis`.
+   * Calls `handler` for each record, and extends the deadline while it runs. If it returns, the record is acknowledged; if it
+   * throws, the record comes again after a growing pause. A record over which a consumer has fallen silent is tried alone.
+   * Outlives a time without a leader. Resolves when the last handler has ended after `signal` was aborted, the client was
+   * closed, or the log was closed and the group is done with it.
+   * @example await group.work(async ({ index }) => console.log(index), { concurrency: 8, signal });
+   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
+   */
+  async work(handler: (message: Message<Value>) => unknown, options: WorkOptions<Value> = {}): Promise<void> {
+    checkArgument('handler', handler, rules.FUNCTION);
+    const source = {
+      description: `group ${this.name} of ${this.#log}`,
+      suspects: this.#access.suspects,
+      take: (max: number, signal: AbortSignal) => this.#takeWithRetries({ max, signal }),
+    };
+    await new WorkLoop(source, handler, options).run();
+  }
+
+  /**
+   * Resolves with the oldest records that nobody holds, as soon as there is one; with none if the time is up. Each counts as
+   * delivered. One whose deadline has passed before comes alone. If it rejects, records that it may have taken come again,
+   * after `ackMillis` at the latest.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
    * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION,
    * NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async receive(options: ReceiveOptions = {}): Promise<Message[]> {
+  async receive(options: ReceiveOptions = {}): Promise<Message<Value>[]> {
     checkReceiveOptions(options);
-    const { max = 1, waitMillis = 0, signal } = options;
-    const id = await this.#open();
-    const end = systemClock.now() + waitMillis;
+    const end = systemClock.now() + (options.waitMillis ?? 0);
     for (;;) {
-      const offer = await this.#offer(id, max, Math.max(0, Math.ceil(end - systemClock.now())), signal);
-      if (offer === null) return [];
-      const moved = await this.#moveDeadLetters(id, offer);
-      const messages = offer.ready === 0 ? [] : await this.#take(id, offer.logId, max);
-      if (messages.length > 0 || (moved === 0 && systemClock.now() >= end)) return messages;
+      const taken = await this.#take(options, end);
+      try {
+        const areDelivered = await Promise.all(taken.map(({ reservation }) => reservation.deliver(taken.length > 1)));
+        const messages = taken.filter((_, position) => areDelivered[position]).map(({ message }) => message);
+        if (messages.length > 0 || taken.length === 0 || systemClock.now() >= end) return messages;
+      } catch (error) {
+        await cancelAll(taken);
+        throw error;
+      }
     }
   }
 
   /**
    * Yields records and waits for more, until `signal` is aborted, or the log is closed and the group is done with it. It
-   * outlives a time without a leader. When the loop is left, records that were taken and not yielded are given back.
+   * outlives a time without a leader. Only what is yielded counts as delivered; when the loop is left, the rest is given back.
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
-  async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message, void> {
+  async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
-    let taken: Message[] = [];
+    let taken: Taken<Value>[] = [];
     try {
       while (options.signal?.aborted !== true) {
-        const message = taken.shift();
-        if (message !== undefined) yield message;
-        else taken = await this.receive({ ...options, waitMillis: LONGEST_WAIT_MILLIS }).catch(noneIfPassing);
+        const next = taken.shift();
+        if (next === undefined) taken = await this.#takeWithRetries(options);
+        else if (await next.reservation.deliverUnless(options.signal, false)) yield next.message;
       }
     } catch (error) {
-      if (!isScriptoriumError(error) || error.code !== 'LOG_CLOSED') throw error;
+      const code = isScriptoriumError(error) ? error.code : null;
+      if (code !== 'LOG_CLOSED' && !(code === 'CLOSED' && options.signal?.aborted)) throw error;
     } finally {
-      // What cannot be given back comes back at its deadline.
-      await Promise.allSettled(taken.map((message) => message.release()));
+      await cancelAll(taken);
     }
+  }
+
+  /**
+   * Yields the dead letters of this group that were neither sent back nor trimmed, the oldest first. `value` is that of `Message`.
+   * @example for await (const { index, deliveries } of group.deadLetters()) console.log(index, deliveries);
+   * @throws GROUP_GONE if there is no such group; NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async *deadLetters(): AsyncGenerator<DeadLetter & { readonly value: Value }, void> {
+    const [decode, { letters }] = [this.#decode, await this.#letters()];
+    for await (const page of readLetters(this.#access.read, { log: this.#log, group: this.name }, letters))
+      for (const { letter } of page)
+        yield {
+          ...letter,
+          get value() {
+            return decode(letter.bytes);
+          },
+        };
+  }
+
+  /**
+   * Sends back what `deadLetters` yields, to this group only. Each record keeps its index, and its deliveries count from 1
+   * again. No letter is sent back twice, so after an error, just call again.
+   * @example const { count } = await group.retryDeadLetters();
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
+   * CLOSED.
+   */
+  async retryDeadLetters(): Promise<Retried> {
+    const [log, { sender, read }, { id, letters }] = [this.#log, this.#access, await this.#letters()];
+    const operation = { kind: GROUP_OPERATION.sendBack, log, id, logId: letters.logId };
+    let [count, after] = [0, 0];
+    try {
+      for await (const page of readLetters(read, { log, group: this.name }, letters)) {
+        const asked = page.map(({ at, letter: { index } }, position) =>
+          sender.ask({ ...operation, after: page[position - 1]?.at ?? after, letter: at, index }),
+        );
+        const answers = await Promise.all(asked);
+        count += answers.filter((answer) => answer === SEND_BACK.done).length;
+        if (answers.includes(SEND_BACK.later)) return { count, hasMore: true };
+        after = page.at(-1)?.at ?? after;
+      }
+    } catch (cause) {
+      if (!isScriptoriumError(cause)) throw cause;
+      const message = `${cause.message}; at least ${count} dead letters were sent back, and it is safe to repeat this`;
+      throw new ScriptoriumError(cause.code, message, { outcome: 'unknown', cause });
+    }
+    return { count, hasMore: false };
   }
 
   /**
@@ -232,6 +316,34 @@ export class ConsumerGroup {
     return this.#id;
   }
 
+  /** Does not make the group: its name may be a typing error. */
+  async #letters(): Promise<{ id: number; letters: Letters }> {
+    const found = GROUP_LETTERS.decode(
+      await this.#access.read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })),
+    );
+    if (found === null) throw new ScriptoriumError('GROUP_GONE', `${this.#log} has no group ${this.name}`);
+    return found;
+  }
+
+  /** What a failed attempt may have reserved counts as no delivery, so it is safe to ask again. */
+  async #takeWithRetries(options: ConsumeOptions): Promise<Taken<Value>[]> {
+    const take = () => this.#take(options, systemClock.now() + LONGEST_WAIT_MILLIS);
+    return (await retry(take, () => options.signal?.aborted === true)) ?? [];
+  }
+
+  /** Waits for records until the time `end`. */
+  async #take({ max = 1, signal }: ConsumeOptions, end: number): Promise<Taken<Value>[]> {
+    const id = await this.#open();
+    for (;;) {
+      const offer = await this.#offer(id, max, Math.max(0, Math.ceil(end - systemClock.now())), signal);
+      if (offer === null) return [];
+      const moved = await this.#moveDeadLetters(id, offer);
+      const taken = offer.ready === 0 ? [] : await this.#reserve(id, offer, max);
+      if (signal?.aborted === true) return await cancelAll(taken).then(() => []);
+      if (taken.length > 0 || (moved === 0 && systemClock.now() >= end)) return taken;
+    }
+  }
+
   /** Null if `signal` is aborted. */
   async #offer(id: number, max: number, millis: number, signal: AbortSignal | undefined): Promise<Offer | null> {
     const waitMillis = Math.min(millis, LONGEST_WAIT_MILLIS);
@@ -253,29 +365,43 @@ export class ConsumerGroup {
     throw new ScriptoriumError('RANGE_GONE', `${what}; skipTrimmed() goes on without them`);
   }
 
-  async #take(id: number, logId: number, max: number): Promise<Message[]> {
-    const { sender } = this.#access;
-    const log = this.#log;
+  async #reserve(id: number, offer: Offer, max: number): Promise<Taken<Value>[]> {
+    const [log, { sender, read }] = [this.#log, this.#access];
     const token = await sender.ask({ kind: GROUP_OPERATION.receive, log, id, max });
     if (token === 0) return [];
+    const send: SendSettlement = (what) => sender.ask({ log, id, ...what });
+    const unread = new Map<number, { reservation: Reservation; deliveries: number }>();
+    const keptAlive: (() => void)[] = [];
     try {
-      const delivered = DELIVERY.decode(await this.#access.read(DELIVERY_QUERY.encode({ log, id, token })));
-      const counts = new Map(delivered.map(({ index, deliveries }) => [index, deliveries]));
-      return (await this.#records(logId, [...counts.keys()])).map(
-        (record) =>
-          new Message(record, counts.get(record.index) as number, token, (what) => sender.ask({ log, id, ...what })),
-      );
+      const reserved = RESERVED.decode(await read(RESERVED_QUERY.encode({ log, id, token })));
+      for (const one of reserved) {
+        const reservation = new Reservation(one, token, offer.ackMillis, send);
+        unread.set(one.index, { reservation, deliveries: one.deliveries + 1 });
+        // Else consumers of a slow archive would take the records from each other for ever.
+        keptAlive.push(reservation.keepAlive());
+      }
+      return (await readLocated(read, log, offer, reserved)).flatMap((record) => {
+        const found = unread.get(record.index);
+        if (found === undefined) return [];
+        unread.delete(record.index);
+        return [
+          { reservation: found.reservation, message: new Message(record, found.deliveries, token, send, this.#decode) },
+        ];
+      });
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;
-      const message = `records were taken but not read, and come back at their deadline: ${cause.message}`;
+      const message = `records were taken but not read; they come again, and no delivery is counted: ${cause.message}`;
       throw new ScriptoriumError(cause.code, message, { outcome: 'executed', cause });
+    } finally {
+      for (const end of keptAlive) end();
+      await cancelAll([...unread.values()]);
     }
   }
 
   /** The bytes may be on the scribes, so the operation brings them. Resolves with the number of records that moved. */
-  async #moveDeadLetters(id: number, { logId, exhausted }: Offer): Promise<number> {
-    const [log, { sender }] = [this.#log, this.#access];
-    const moves = (await this.#records(logId, exhausted)).map(async ({ index, bytes }) => {
+  async #moveDeadLetters(id: number, offer: Offer): Promise<number> {
+    const [log, { sender, read }] = [this.#log, this.#access];
+    const moves = (await readLocated(read, log, offer, offer.exhausted)).map(async ({ index, bytes }) => {
       const move = { kind: GROUP_OPERATION.deadLetter, log, id, index };
       if (fitsDeadLetter(log, bytes)) return await sender.ask({ ...move, record: bytes });
       const { details: [deliveries, asJson] = [] } = await sender.send({ ...move, record: null });
@@ -287,38 +413,7 @@ export class ConsumerGroup {
     });
     return (await Promise.all(moves)).filter((value) => value === 1).length;
   }
-
-  /** Leaves out what was trimmed or deleted meanwhile: the group still has it pending, so the next offer tells of it. */
-  async #records(logId: number, indexes: readonly number[]): Promise<LogRecord[]> {
-    const runs = runsOf(indexes).map(async ({ from, end }) => {
-      const records: LogRecord[] = [];
-      for (let next = from; next < end; next = from + records.length) {
-        const query = { log: this.#log, from: next, sinceMillis: 0, limit: end - next, waitMillis: 0 };
-        const page = await readPage(this.#access.read, query);
-        if (page.id !== logId || page.firstIndex > next || page.records.length === 0) break;
-        records.push(...page.records);
-      }
-      return records;
-    });
-    return (await Promise.all(runs)).flat();
-  }
 }
 
-/** Joins ascending indexes that follow each other. */
-function runsOf(indexes: readonly number[]): { from: number; end: number }[] {
-  const runs: { from: number; end: number }[] = [];
-  for (const index of indexes) {
-    const last = runs.at(-1);
-    if (last?.end === index) last.end++;
-    else runs.push({ from: index, end: index + 1 });
-  }
-  return runs;
-}
-
-/** Records that a failed `receive` may have taken come back at their deadline, so it is safe to ask again. */
-async function noneIfPassing(error: unknown): Promise<Message[]> {
-  if (!isScriptoriumError(error) || ['CLOSED', 'FULL', 'BAD_FRAME', 'CORRUPT'].includes(error.code)) throw error;
-  if (!(error.retriable || error.outcome !== 'not-executed' || error.code.startsWith('DEADLINE_'))) throw error;
-  await pause(RETRY_MILLIS);
-  return [];
-}
+const cancelAll = (taken: readonly { reservation: Reservation }[]): Promise<unknown> =>
+  Promise.all(taken.map(({ reservation }) => reservation.cancel()));

@@ -2,6 +2,7 @@
 import { checkArgument, optionsCheck, rules } from '../../../service.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
+import type { Decoder } from './decoder.ts';
 
 /** Options of `Message.release`. */
 export interface ReleaseOptions {
@@ -12,29 +13,32 @@ export interface ReleaseOptions {
   readonly delayMillis?: number;
 }
 
-type Send = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
+export type SendSettlement = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
 
-const MAX_MILLIS = 30 * 24 * 3600 * 1000;
+export const MAX_MILLIS = 30 * 24 * 3600 * 1000;
 export const ACK_MILLIS = rules.integer(1, MAX_MILLIS);
-const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: rules.integer(0, MAX_MILLIS) });
+export const DELAY_MILLIS = rules.integer(0, MAX_MILLIS);
+const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: DELAY_MILLIS });
 
 /**
  * A record that a consumer has received. Its methods resolve with false, and change nothing, if this delivery is stale:
  * the record was acknowledged, given back, delivered again or moved to the dead-letter log.
  */
-export class Message implements LogRecord {
+export class Message<Value = Uint8Array> implements LogRecord {
   readonly logId: number;
   readonly index: number;
   readonly timestampMillis: number;
   readonly bytes: Uint8Array;
-  /** How often the record was delivered, this time included. A delivery whose answer was lost counts too. */
+  /** How often the record was handed out, this time included. A consumer that was lost just as it got it counts too. */
   readonly deliveries: number;
   /** A fencing token for other systems: a later delivery of the record has a higher one. */
   readonly token: number;
-  readonly #send: Send;
+  readonly #send: SendSettlement;
+  readonly #decode: Decoder<Value>;
+  #value: Value | undefined;
 
   /** @internal */
-  constructor(record: LogRecord, deliveries: number, token: number, send: Send) {
+  constructor(record: LogRecord, deliveries: number, token: number, send: SendSettlement, decode: Decoder<Value>) {
     this.logId = record.logId;
     this.index = record.index;
     this.timestampMillis = record.timestampMillis;
@@ -42,6 +46,13 @@ export class Message implements LogRecord {
     this.deliveries = deliveries;
     this.token = token;
     this.#send = send;
+    this.#decode = decode;
+  }
+
+  /** What the log's decoder makes of `bytes`; without one, the bytes. Throws what that throws, so one bad record fails alone. */
+  get value(): Value {
+    this.#value ??= this.#decode(this.bytes);
+    return this.#value;
   }
 
   /**

@@ -1,7 +1,14 @@
 /** One named log, as its writers and readers see it. */
 
 import { types } from 'node:util';
-import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
+import {
+  type CallOptions,
+  checkArgument,
+  optionsCheck,
+  rules,
+  ScriptoriumError,
+  type Semaphore,
+} from '../../../service.ts';
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
@@ -9,11 +16,14 @@ import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION } from '../f
 import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
+import { type Decoder, type RecordOf, withValue } from './decoder.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
+import type { Message } from './message.ts';
 import type { FetchPage, PageFetcher } from './page-fetcher.ts';
 import { MAX_LIMIT, Position, recordIdOf } from './position.ts';
 import type { Sender } from './sender.ts';
+import type { WorkOptions } from './work.ts';
 
 /** Options of every call that changes a log. */
 export interface FenceOptions {
@@ -85,6 +95,7 @@ export interface Access {
   readonly sender: Sender;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
+  readonly suspects: Semaphore;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
@@ -116,15 +127,17 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
 });
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
-export class NamedLog {
+export class NamedLog<Value = Uint8Array> {
   readonly name: string;
   readonly #access: Access;
+  readonly #decode: Decoder<Value>;
 
   /** @internal */
-  constructor(name: string, access: Access) {
+  constructor(name: string, access: Access, decode: Decoder<Value>) {
     checkArgument('name', name, LOG_NAME);
     this.name = name;
     this.#access = access;
+    this.#decode = decode;
   }
 
   /**
@@ -223,8 +236,23 @@ export class NamedLog {
    * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
    * @throws BAD_OPTION.
    */
-  group(name: string, options: GroupOptions = {}): ConsumerGroup {
-    return new ConsumerGroup(this.name, name, options, this.#access);
+  group(name: string, options: GroupOptions = {}): ConsumerGroup<Value> {
+    return new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
+  }
+
+  /**
+   * Short for `group(name).work(…)`, with a handler that gets the record's value first. The group keeps the settings that it has;
+   * a new one tries a record until it succeeds.
+   * @example await orders.work('mail', async (value, { index }) => console.log(index, value), { signal });
+   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
+   */
+  async work(
+    group: string,
+    handler: (value: Value, message: Message<Value>) => unknown,
+    options: WorkOptions<Value> = {},
+  ): Promise<void> {
+    checkArgument('handler', handler, rules.FUNCTION);
+    await this.group(group).work((message) => handler(message.value, message), options);
   }
 
   /**
@@ -252,11 +280,11 @@ export class NamedLog {
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if
    * `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
+  async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkReadOptions(options);
     const fetchPage = this.#access.pages.forReader(this.#access.read);
     for await (const records of pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
-      for (const record of records) yield record;
+      for (const record of records) yield withValue(record, this.#decode);
   }
 
   /**
@@ -266,12 +294,13 @@ export class NamedLog {
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if `from`
    * is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
-  async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
+  async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkFollowOptions(options);
     const position = positionIn(this.name, options);
-    yield* recordsUntil(options.signal, (signal) =>
+    const records = recordsUntil(options.signal, (signal) =>
       pagesOfLog(this.#access.follows, this.#access.pages, position, signal),
     );
+    for await (const record of records) yield withValue(record, this.#decode);
   }
 }
 

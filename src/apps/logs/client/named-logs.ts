@@ -1,9 +1,10 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
-import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
+import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules, Semaphore } from '../../../service.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
+import { asBytes, type Decoder } from './decoder.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
 import { type Access, NamedLog } from './named-log.ts';
 import { PageFetcher } from './page-fetcher.ts';
@@ -51,6 +52,7 @@ export class NamedLogs {
     this.#access = {
       sender: new Sender(service, options),
       follows: pollsOfLogs(service, options.deadlineMillis),
+      suspects: new Semaphore(1),
       pages: new PageFetcher(service, options),
       read,
     };
@@ -58,12 +60,13 @@ export class NamedLogs {
 
   /**
    * The log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is written to
-   * it. This call does not ask the cluster.
+   * it. With `decode`, its records and messages have a `value`. This call does not ask the cluster.
    * @example const orders = logs.log('orders');
    * @throws BAD_OPTION.
    */
-  log(name: string): NamedLog {
-    return new NamedLog(name, this.#access);
+  log<Value = Uint8Array>(name: string, decode = asBytes as Decoder<Value>): NamedLog<Value> {
+    checkArgument('decode', decode, rules.FUNCTION);
+    return new NamedLog(name, this.#access, decode);
   }
 
   /**

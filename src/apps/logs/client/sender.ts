@@ -200,6 +200,11 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
         ? `the fence of ${log} is ${value || 'none'}, not ${operation.fence}`
         : `a writer has acquired ${log}, so a change needs the fence that acquire() gave it`,
     );
+  if (status === STATUS.owned) {
+    const name = 'settings' in operation && 'deadLetter' in operation.settings ? operation.settings.deadLetter : log;
+    const remedy = 'call a command that emits there, or use another log; a trim or a retention drops old events';
+    return new ScriptoriumError('FENCED', `only the state machine writes ${name}, which has its events; ${remedy}`);
+  }
   if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
   if (status === STREAM_STATUS.notJson)
     return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);

@@ -16,9 +16,20 @@ export const GROUP_OPERATION = {
   deadLetter: 38,
   skipTrimmed: 39,
   longDeadLetter: 40,
+  /** Turns a reservation into a delivery, which counts. */
+  deliver: 41,
+  /** The same, by a consumer that works on other records meanwhile. */
+  deliverShared: 42,
+  /** Like `extend`, but it never brings the deadline nearer. */
+  renew: 43,
+  /** Gives back a record that no handler has got. */
+  cancel: 44,
+  sendBack: 45,
 } as const;
-export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35, names: 47 } as const;
+export const GROUP_QUERY = { offer: 32, reserved: 33, status: 34, lagging: 35, letters: 36, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
+/** The answers to `sendBack`. `later`: too many wait, or the letter before it has not been sent back. */
+export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
 export const MAX_PENDING = 10_000;
 /** The value of `from` that means the record that is appended next. */
@@ -64,7 +75,7 @@ const OPERATIONS = {
   /** What was not given is 0 or empty. Its answer is the id of the group. */
   [GROUP_OPERATION.open]: struct({ ...BY_NAME, from: u64, settings: GROUP_SETTINGS }),
   [GROUP_OPERATION.remove]: struct(BY_NAME),
-  /** Its answer is the token of the delivery; 0 if there was nothing. */
+  /** Reserves records. Its answer is their token; 0 if there was nothing. */
   [GROUP_OPERATION.receive]: struct({ ...BY_ID, max: u32 }),
   /** Its answer is 1 if the record was moved. For one that is too long, its details are the deliveries, and 1 for a JSON stream. */
   [GROUP_OPERATION.deadLetter]: struct({ ...BY_ID, index: u64, record: DEAD_LETTER }),
@@ -72,12 +83,18 @@ const OPERATIONS = {
   [GROUP_OPERATION.longDeadLetter]: struct({ ...BY_ID, index: u64, records: RECORDS }),
   /** Its answer is the number of records that were given up. */
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
+  /** Record `letter` of the log `logId` is the dead letter of record `index`. `after`: the group's letter before it, or 0. */
+  [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };
 const DECLARED = union(u8, OPERATIONS);
 
+const SETTLEMENTS = ['ack', 'extend', 'release', 'deliver', 'deliverShared', 'renew', 'cancel'] as const;
+const isSettlement = (kind: number): kind is Settle['kind'] =>
+  SETTLEMENTS.some((name) => GROUP_OPERATION[name] === kind);
+
 /** Its answer is 1, or 0 if the token is stale. It is written by hand, since there is one for every record. */
 export interface Settle extends codec.StructOf<typeof BY_ID> {
-  readonly kind: (typeof GROUP_OPERATION)['ack' | 'extend' | 'release'];
+  readonly kind: (typeof GROUP_OPERATION)[(typeof SETTLEMENTS)[number]];
   readonly index: number;
   readonly token: number;
   readonly millis: number;
@@ -85,6 +102,7 @@ export interface Settle extends codec.StructOf<typeof BY_ID> {
 
 export type GroupOperation = codec.ValueOf<typeof DECLARED> | Settle;
 export type Open = Extract<GroupOperation, { kind: typeof GROUP_OPERATION.open }>;
+export type SendBack = Extract<GroupOperation, { kind: typeof GROUP_OPERATION.sendBack }>;
 export type MoveDeadLetter = Extract<
   GroupOperation,
   { kind: typeof GROUP_OPERATION.deadLetter | typeof GROUP_OPERATION.longDeadLetter }
@@ -119,7 +137,7 @@ export function readGroupOperation(kind: number, reader: ByteReader): GroupOpera
     return operation;
   }
   const log = reader.ascii(NAME);
-  if (kind === GROUP_OPERATION.ack || kind === GROUP_OPERATION.extend || kind === GROUP_OPERATION.release)
+  if (isSettlement(kind))
     return { kind, log, id: reader.u64(), index: reader.u64(), token: reader.u64(), millis: reader.u32() };
   throw new Error(`the named logs have no operation ${kind}`);
 }
@@ -128,10 +146,24 @@ export function readGroupOperation(kind: number, reader: ByteReader): GroupOpera
 export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMillis: u64, max: u32, waitMillis: u32 }));
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 
+/** The part of a log in which a group's dead letters lie that were not sent back: from `from` on, and before `end`. */
+export const LETTERS = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
+export type Letters = codec.ValueOf<typeof LETTERS>;
+
+export const LETTERS_QUERY = tagged(GROUP_QUERY.letters, struct(BY_NAME));
+/** Null if there is no such group. */
+export const GROUP_LETTERS = trailing(struct({ id: u64, letters: LETTERS }), null);
+
+/** `letter`: the index of the dead letter that has the bytes, if the group's log has dropped them; else 0. */
+const LOCATED = { index: u64, letter: u64 };
+export type Located = codec.StructOf<typeof LOCATED>;
+
 /** What a consumer would get if it asked now. Null if there is no such group. */
 export const OFFER = trailing(
   struct({
     logId: u64,
+    letters: LETTERS,
+    ackMillis: u32,
     ready: u64,
     trimmed: u64,
     /** Counts what consumers have taken of all offers so far. */
@@ -140,28 +172,30 @@ export const OFFER = trailing(
     dueMillis: u64,
     /** The log is closed, and the group is done with all of its records. */
     isOver: u64.convert((value) => value === 1, Number),
-    /** Indexes of some of the records that belong in the dead-letter log. */
-    exhausted: repeated(u64),
+    /** Some of the records that belong in the dead-letter log. */
+    exhausted: repeated(struct(LOCATED)),
   }),
   null,
 );
 export type Offer = NonNullable<codec.ValueOf<typeof OFFER>>;
 
-/** Asks for the records that have this token. */
-export const DELIVERY_QUERY = tagged(GROUP_QUERY.delivery, struct({ ...BY_ID, token: u64 }));
-export const DELIVERY = repeated(struct({ index: u64, deliveries: u32 }));
-export type Delivered = codec.ValueOf<typeof DELIVERY>[number];
+/** Asks for the records that are reserved with this token. */
+export const RESERVED_QUERY = tagged(GROUP_QUERY.reserved, struct({ ...BY_ID, token: u64 }));
+export const RESERVED = repeated(
+  struct({ ...LOCATED, deliveries: u32, isSuspect: u8.convert((value) => value === 1, Number) }),
+);
+export type Reserved = codec.ValueOf<typeof RESERVED>[number];
 
 /** Asks for the groups of a log. The answer is NAMES. */
 export const GROUP_NAMES_QUERY = tagged(GROUP_QUERY.names, NAME_FIELD);
 
 /** The state of a consumer group. */
 export interface GroupStatus {
-  /** The group is done with every record up to this index, so it does not mind `truncatePrefix(floor)`. */
+  /** Every record up to this index was acknowledged or has a dead letter, so the group does not mind `truncatePrefix(floor)`. */
   readonly floor: number;
   /** Number of records that the group is not done with, `pending` and `trimmed` among them. */
   readonly lag: number;
-  /** Number of records that were delivered and are not acknowledged. */
+  /** Number of records that consumers have taken and not acknowledged. */
   readonly pending: number;
   /** Number of records that the log dropped before the group was done with them. See `skipTrimmed`. */
   readonly trimmed: number;

@@ -52,6 +52,8 @@ export const STATUS = {
   tooManyCursors: 4,
   cursorMoved: 5,
   baseGone: 6,
+  /** The log has the events of a state machine. */
+  owned: 7,
 } as const;
 
 /** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */

@@ -172,13 +172,13 @@ const logTable = (
 
 const groupTable = (groups: readonly GroupFigures[]): StatusTable => ({
   title: 'Consumer groups that lag most',
-  head: ['group', 'lag', 'pending'],
-  rows: groups.map(({ log, name, lag, pending, trimmed }) => ({
+  head: ['group', 'lag', 'pending', 'dead letters so far'],
+  rows: groups.map(({ log, name, lag, pending, deadLetters, trimmed }) => ({
     health: trimmed > 0 ? 'warning' : 'good',
     why: '',
     cells: [
       `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
-      ...[lag, pending].map(formatCount),
+      ...[lag, pending, deadLetters].map(formatCount),
     ],
   })),
 });

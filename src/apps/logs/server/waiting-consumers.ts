@@ -1,7 +1,7 @@
 /**
  * The consumers that wait at this worker. Only as many are woken as there are records for, so that one record costs the
  * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
- * consumer that has gone must not use up a delivery.
+ * consumer that has gone must not hold up a record.
  */
 import { type Caller, type Clock, systemClock } from '../../../service.ts';
 import { OFFER, OFFER_QUERY, type Offer, type OfferQuery } from '../format/groups.ts';

@@ -4,10 +4,9 @@ import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
 import type { NewRecords } from '../format/body.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
-  DELIVERY,
-  DELIVERY_QUERY,
   FROM_END,
   GROUP_FIGURES,
+  GROUP_LETTERS,
   GROUP_OPERATION,
   GROUP_QUERY,
   GROUP_STATUS,
@@ -16,10 +15,13 @@ import {
   type GroupSettings,
   LAGGING,
   type Lagging,
+  LETTERS_QUERY,
   type MoveDeadLetter,
   OFFER,
   OFFER_QUERY,
   type Open,
+  RESERVED,
+  RESERVED_QUERY,
 } from '../format/groups.ts';
 import { NAME, NAMES } from '../format/names.ts';
 import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
@@ -28,8 +30,13 @@ import { Group, type Span } from './group.ts';
 /** What groups need of the table of logs. */
 interface Logs {
   readonly ledger: { readonly admitsCopies: boolean };
-  readonly streams: { isJson(id: number): boolean };
-  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Span };
+  readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
+  at(name: string): {
+    readonly id: number;
+    readonly isClosed: boolean;
+    readonly isOwned: boolean;
+    readonly records: Span;
+  };
   apply(operation: Operation, context: EntryContext): Answer;
 }
 
@@ -65,11 +72,13 @@ export class Groups {
     switch (operation.kind) {
       case GROUP_OPERATION.receive: {
         const token = this.#nextNumber(context);
-        return done(group.receive(records, operation.max, token, context.timestampMillis) ? token : 0);
+        return done(group.reserve(records, operation.max, token, context.timestampMillis) ? token : 0);
       }
       case GROUP_OPERATION.deadLetter:
       case GROUP_OPERATION.longDeadLetter:
         return this.#moveDeadLetter(group, operation, context);
+      case GROUP_OPERATION.sendBack:
+        return done(group.sendBack(operation));
       case GROUP_OPERATION.skipTrimmed:
         return done(group.skipTrimmed(records));
       default:
@@ -95,9 +104,13 @@ export class Groups {
         const isOver = isClosed && group.lag(records) === 0;
         return OFFER.encode({ logId, isOver, ...group.offer(records, nowMillis) });
       }
-      case GROUP_QUERY.delivery: {
-        const { id, token } = DELIVERY_QUERY.decode(query);
-        return DELIVERY.encode(this.#withId(log, id)?.delivery(token) ?? []);
+      case GROUP_QUERY.reserved: {
+        const { id, token } = RESERVED_QUERY.decode(query);
+        return RESERVED.encode(this.#withId(log, id)?.reserved(records, token) ?? []);
+      }
+      case GROUP_QUERY.letters: {
+        const group = this.#named(log, LETTERS_QUERY.decode(query).group);
+        return GROUP_LETTERS.encode(group === undefined ? null : { id: group.id, letters: group.letters });
       }
       case GROUP_QUERY.names:
         return NAMES.encode((this.#byLog.get(log) ?? []).map(({ name }) => name));
@@ -128,7 +141,7 @@ export class Groups {
     this.#lastNumber = head.u64();
     for (let left = head.u32(); left > 0; left--) {
       const reader = new ByteReader(next());
-      this.#add(reader.ascii(NAME), Group.read(reader));
+      this.#add(reader.ascii(NAME), Group.read(this.#logs, reader));
     }
   }
 
@@ -156,6 +169,7 @@ export class Groups {
       maxDeliveries: given.maxDeliveries || old.maxDeliveries,
       deadLetter: given.deadLetter || old.deadLetter,
     };
+    if (this.#logs.at(given.deadLetter).isOwned) return { status: STATUS.owned, value: 0 };
     const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
     if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
     if (found !== undefined) {
@@ -168,7 +182,7 @@ export class Groups {
     // The log need not exist, and is not made: its writer may want to create it as a stream of some type.
     const { firstIndex, nextIndex } = this.#logs.at(log).records;
     const start = from === FROM_END ? nextIndex : from || firstIndex;
-    const group = new Group(this.#nextNumber(context), name, start, settings);
+    const group = new Group(this.#logs, this.#nextNumber(context), name, start, settings);
     this.#add(log, group);
     return done(group.id);
   }
@@ -182,6 +196,7 @@ export class Groups {
     const isMoved = group.moveDeadLetter(index, context.timestampMillis, 'records' in operation, (deliveries) => {
       if ('records' in operation) return append(operation.records);
       const { record: bytes } = operation;
+      if (this.#logs.streams.isJson(this.#logs.at(log).id)) this.#logs.streams.declareJson(deadLetter);
       const asJson = this.#logs.streams.isJson(this.#logs.at(deadLetter).id);
       if (bytes === null) details = [deliveries, Number(asJson)];
       if (bytes === null || !this.#logs.ledger.admitsCopies) return false;

@@ -31,6 +31,7 @@ import { type Objection, Producers } from './producers.ts';
 
 interface Log extends Lineage {
   readonly isClosed: boolean;
+  readonly isOwned: boolean;
   readonly fence: number;
   readonly records: { readonly firstIndex: number; readonly nextIndex: number; retention: Retention };
 }
@@ -53,6 +54,7 @@ export interface StreamLogs {
   delete(name: string): void;
 }
 
+const JSON_SETTINGS: Settings = { ...DEFAULT_SETTINGS, contentType: JSON_TYPE };
 const MAX_DUE = 2000;
 const NO_PRODUCERS = new Producers();
 
@@ -75,7 +77,7 @@ export class Streams {
     if (log.id === 0) return this.#answer(name, STREAM_STATUS[this.#absence(name)]);
     switch (operation.kind) {
       case STREAM_OPERATION.append:
-        return this.#append(operation, log, timeMillis);
+        return log.isOwned ? this.#answer(name, STATUS.owned) : this.#append(operation, log, timeMillis);
       case STREAM_OPERATION.delete:
         if (log.fence !== 0) return this.#answer(name, STATUS.fenced);
         this.#logs.delete(name);
@@ -100,10 +102,21 @@ export class Streams {
     return this.#streams.get(id)?.isDue(timeMillis) === true && !this.#logs.isHeld();
   }
 
-  /** Makes a JSON stream of a log that has only JSON records, unless it has settings already. */
+  /** Makes a JSON stream of a log that is about to get its first record, unless it has settings already. */
   declareJson(name: string): void {
+    const found = this.#logs.at(name);
+    if (found.records.nextIndex > 1 || (found.id === 0 && !this.#logs.admits())) return;
+    if (found.id === 0) this.#logs.append(name, [], 0);
     const { id } = this.#logs.at(name);
-    if (!this.#streams.has(id)) this.#add(new Stream(name, id, { ...DEFAULT_SETTINGS, contentType: JSON_TYPE }, null));
+    if (!this.#streams.has(id)) this.#add(new Stream(name, id, JSON_SETTINGS, null));
+  }
+
+  /** Makes a log a stream of JSON or of bytes that never expires, whatever settings it had. */
+  reset(name: string, isJson: boolean): void {
+    const old = this.#open(name, this.#logs.at(name).id);
+    const settings = isJson ? JSON_SETTINGS : DEFAULT_SETTINGS;
+    this.#expiring.delete(old);
+    this.#add(new Stream(name, old.id, settings, old.parentage)).forks = old.forks;
   }
 
   renew({ id }: Log, timeMillis: number): void {

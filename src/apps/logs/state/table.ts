@@ -16,7 +16,7 @@ import {
   writeCursor,
 } from '../format/operations.ts';
 import type { LogsReport } from '../format/queries.ts';
-import { isStreamOperation } from '../format/streams.ts';
+import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
@@ -27,6 +27,8 @@ import { Ledger } from './tiers/ledger.ts';
 
 export interface NamedRecords extends Lineage {
   readonly isClosed: boolean;
+  /** Whether it has the events of the state machine around this table, and takes records from nobody else. */
+  readonly isOwned: boolean;
   readonly records: Records;
   /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
   readonly fence: number;
@@ -36,6 +38,7 @@ export interface NamedRecords extends Lineage {
 interface Log extends NamedRecords {
   epochs: readonly Epoch[];
   isClosed: boolean;
+  isOwned: boolean;
   records: Records;
   fence: number;
   cursors: Map<string, number>;
@@ -46,12 +49,13 @@ const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
 const MAX_CURSORS = 1000;
 
-const SNAPSHOT_VERSION = 4;
+const SNAPSHOT_VERSION = 5;
 const NO_CURSORS: Map<string, number> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
   epochs: NO_EPOCHS,
   isClosed: false,
+  isOwned: false,
   records: new Records(new Ledger()),
   fence: 0,
   cursors: NO_CURSORS,
@@ -76,6 +80,8 @@ export class LogTable {
   });
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
+  /** The owned logs that cannot be deleted. No part of the state: the code that runs says which they are. */
+  readonly #declared = new Set<string>();
   /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
   #lastFence = 0;
   /** Of logs and of their epochs. */
@@ -135,14 +141,41 @@ export class LogTable {
     }
   }
 
-  apply(operation: Operation, context: EntryContext): Answer {
-    const { index, timestampMillis } = context;
+  /** Makes `name` an owned log that always exists, whatever it was. One that has had records keeps its type. */
+  declare(name: string, isJson: boolean): void {
+    const log = this.#open(name);
+    [log.isOwned, log.isClosed, log.fence] = [true, false, 0];
+    this.streams.reset(name, log.records.nextIndex === 1 ? isJson : this.streams.isJson(log.id));
+    this.#declared.add(name);
+  }
+
+  /** Appends events, of which the caller has checked that the log takes them. A log that begins with an event is owned. */
+  emit(name: string, records: readonly Uint8Array[], areJson: boolean, context: EntryContext): void {
+    this.#begin(name, context);
+    const log = this.#open(name);
+    if (log.records.nextIndex === 1) {
+      log.isOwned = true;
+      if (areJson) this.streams.declareJson(name);
+    }
+    this.#store(log, records, context.timestampMillis);
+  }
+
+  /** Comes before every change. */
+  #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    if ('log' in operation) this.#changed.add(operation.log);
     // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
-    if ('log' in operation) this.streams.expire(operation.log, timestampMillis);
+    if (name === null) return;
+    this.#changed.add(name);
+    this.streams.expire(name, timestampMillis);
+  }
+
+  apply(operation: Operation, context: EntryContext): Answer {
+    const { index, timestampMillis } = context;
+    this.#begin('log' in operation ? operation.log : null, context);
+    const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;
+    if (deletes && this.#declared.has(operation.log)) return OWNED;
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
     if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
@@ -189,6 +222,7 @@ export class LogTable {
   #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
     const existing = this.#logs.get(name);
     const found = existing ?? NOTHING;
+    if (found.isOwned) return OWNED;
     const { nextIndex } = found.records;
     if (at !== 0 && at !== nextIndex) return { status: STATUS.indexTaken, value: nextIndex };
     if (cursor !== null) {
@@ -214,6 +248,7 @@ export class LogTable {
   }
 
   #acquire(name: string, index: number): Answer {
+    if (this.at(name).isOwned) return OWNED;
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
@@ -264,6 +299,7 @@ export class LogTable {
       id: id ?? ++this.#lastId,
       epochs: NO_EPOCHS,
       isClosed: false,
+      isOwned: false,
       records: new Records(this.ledger),
       fence: 0,
       cursors: NO_CURSORS,
@@ -292,12 +328,13 @@ export class LogTable {
     head.u8(Number(this.#isHeld));
     head.u32(this.#logs.size);
     yield head.written();
-    for (const [name, { id, epochs, isClosed, records, fence, cursors }] of this.#logs) {
+    for (const [name, { id, epochs, isClosed, isOwned, records, fence, cursors }] of this.#logs) {
       const writer = new ByteWriter(64);
       writer.ascii(name);
       writer.u64(id);
       EPOCHS.write(writer, epochs);
       writer.u8(Number(isClosed));
+      writer.u8(Number(isOwned));
       writer.u64(fence);
       writer.u32(cursors.size);
       for (const [cursor, position] of cursors) writeCursor(writer, { name: cursor, position });
@@ -309,7 +346,7 @@ export class LogTable {
     yield* this.streams.snapshot();
   }
 
-  /** Fills a new table with the pieces of `snapshot`. Throws if they are damaged. */
+  /** Fills a new table with the pieces of `snapshot`; logs must then be declared again. Throws if they are damaged. */
   restore(pieces: Iterable<Uint8Array>): void {
     const iterator = pieces[Symbol.iterator]();
     const next = (): Uint8Array => {
@@ -320,6 +357,7 @@ export class LogTable {
     const head = new ByteReader(next());
     const version = head.u8();
     if (version !== SNAPSHOT_VERSION) throw new Error(`the snapshot of the named logs has version ${version}`);
+    for (const name of this.#declared) this.#delete(name);
     this.ledger.restore(head);
     this.#lastFence = head.u64();
     this.#lastId = head.u64();
@@ -329,6 +367,7 @@ export class LogTable {
       const log = this.#open(reader.ascii(NAME), reader.u64());
       log.epochs = EPOCHS.read(reader);
       log.isClosed = reader.flag();
+      log.isOwned = reader.flag();
       log.fence = reader.u64();
       for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));
       log.records.restore(reader, next);
@@ -339,6 +378,7 @@ export class LogTable {
 }
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
+const OWNED: Answer = { status: STATUS.owned, value: 0 };
 
 const MAX_LIST_LENGTH = 1024;
 

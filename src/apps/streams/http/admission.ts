@@ -45,7 +45,10 @@ const BAD_FRAMING = new Refusal(400, 'not executed: send one Content-Length, or 
   isFatal: true,
 });
 const ENCODED = new Refusal(415, 'not executed: send the body without Content-Encoding');
-const FOREIGN_HOST = new Refusal(421, 'not executed: use `localhost` or an IP address');
+const FOREIGN_HOST = new Refusal(
+  421,
+  'not executed: use `localhost` or an IP address as `Host`, or give the port tokens',
+);
 const FOREIGN_ORIGIN = new Refusal(403, 'not executed: pages from other machines need a port with tokens');
 
 export interface Rules {
@@ -92,12 +95,19 @@ const nameIn = (authority: string): string => authority.replace(/:\d+$|^\[|\](?:
  * Without tokens, any web page that the user opens could use the port: from its own origin, or by a name of its own that leads to
  * this machine (DNS rebinding).
  */
-function checkBrowser({ headers }: RequestHead, rules: Rules): Refusal | null {
-  const host = nameIn(headers.get('host') ?? '');
-  if (rules.isLoopback && host !== 'localhost' && isIP(host) === 0) return FOREIGN_HOST;
-  const origin = headers.get('origin');
+function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
+  const host = nameIn(head.headers.get('host') ?? '');
+  if (rules.isLoopback && host !== 'localhost' && isIP(host) === 0 && !isFromProxy(head, host)) return FOREIGN_HOST;
+  const origin = head.headers.get('origin');
   return origin === undefined || isLoopback(nameIn(origin.replace(/^https?:\/\//, ''))) ? null : FOREIGN_ORIGIN;
 }
+
+/**
+ * nginx sends the name of its `upstream` block as `Host`. A page cannot pass for it: browsers speak HTTP/1.1 and ask to keep the
+ * connection, and names on the Internet have a dot.
+ */
+const isFromProxy = ({ isHttp10, headers }: RequestHead, host: string): boolean =>
+  isHttp10 || (/^[\w-]+$/.test(host) && !/keep-alive/i.test(headers.get('connection') ?? ''));
 
 const TOKEN_PARAMETER = 'access_token=';
 

@@ -41,7 +41,7 @@ export class Call implements Exchange, RequestEvents {
   unsentBytes = 0;
   /** For how many ticks it has been the client's turn. */
   slowTicks = 0;
-  readonly #headers: RequestHead['headers'];
+  readonly #head: RequestHead;
   readonly #responder: Responder;
   readonly #host: CallHost;
   #state: 'receiving' | 'handling' | 'streaming' | 'answered' | 'closed' = 'receiving';
@@ -59,7 +59,7 @@ export class Call implements Exchange, RequestEvents {
     this.caller = admitted?.caller ?? NOBODY;
     this.token = admitted?.token ?? null;
     this.isAdmitted = admitted !== null;
-    this.#headers = head.headers;
+    this.#head = head;
     this.#responder = responder;
     this.#host = host;
     if (verdict instanceof Refusal) this.#refuse(verdict);
@@ -69,8 +69,12 @@ export class Call implements Exchange, RequestEvents {
     return this.#host.scheme;
   }
 
+  get needsLength(): boolean {
+    return this.#responder.needsLength;
+  }
+
   header(name: string): string | undefined {
-    return this.#headers.get(name);
+    return this.#head.headers.get(name);
   }
 
   received(chunk: Uint8Array): void {
@@ -122,8 +126,8 @@ export class Call implements Exchange, RequestEvents {
     this.#refusal = refusal;
     this.body = EMPTY;
     this.#hold(0);
-    if (refusal.isFatal || this.header('connection')?.toLowerCase() !== 'close')
-      queueMicrotask(() => this.#send(refusal));
+    const isLast = this.#head.isHttp10 || this.header('connection')?.toLowerCase() === 'close';
+    if (refusal.isFatal || !isLast) queueMicrotask(() => this.#send(refusal));
   }
 
   #send({ status, headers, text, isFatal }: Refusal): void {
@@ -146,12 +150,12 @@ export class Call implements Exchange, RequestEvents {
     this.#responder.respond(status, headers, hasBody ? body : null, isLast || this.#host.isStopping);
   }
 
-  begin(status: number, headers: ResponseHeaders): void {
+  begin(status: number, headers: ResponseHeaders, length?: number): void {
     if (this.#state !== 'handling') return;
     checkHeaders(headers);
     this.#state = 'streaming';
     this.#host.answered(status);
-    this.#responder.begin(status, this.#forCaller(headers));
+    this.#responder.begin(status, this.#forCaller(headers), length);
   }
 
   write(chunk: Uint8Array | string): boolean {

@@ -20,6 +20,8 @@ export interface Exchange {
   readonly body: Buffer;
   /** Who asks, for `may`. The port has refused those without a valid token, except for OPTIONS. */
   readonly caller: Caller;
+  /** Whether `begin` must be told the length, unless it begins events. In HTTP/1.0, nothing else shows that a body was cut off. */
+  readonly needsLength: boolean;
   /** Whether the connection was lost before the response was complete. */
   readonly isAborted: boolean;
   /** Called once, when `isAborted` becomes true. */
@@ -30,14 +32,16 @@ export interface Exchange {
   header(name: string): string | undefined;
   /** Sends a whole response. Text is sent as UTF-8. The body is left out for HEAD, 204 and 304. */
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
-  /** Begins a stream of server-sent events. The client may get the headers only with the first chunk. */
-  begin(status: number, headers: ResponseHeaders): void;
+  /** Begins a body in chunks, of `length` bytes in all. The client may get the headers only with the first chunk. */
+  begin(status: number, headers: ResponseHeaders, length?: number): void;
   /**
    * Always takes the whole chunk, which must not change afterwards. False: write no more until `onDrain` is called.
-   * A chunk holds whole events, because the port may put empty lines between chunks.
+   * A chunk of events holds whole ones, because the port may put empty lines between such chunks.
    */
   write(chunk: Uint8Array | string): boolean;
   end(): void;
+  /** Closes the connection, so that the client sees that the response is incomplete. */
+  abort(): void;
 }
 
 export interface Handler {

@@ -3,6 +3,7 @@ import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
 
 export interface RequestHead {
+  readonly isHttp10: boolean;
   readonly method: string;
   readonly path: string;
   readonly query: string;
@@ -11,9 +12,11 @@ export interface RequestHead {
 
 /** The library's side of one request. Nothing is called after the response is complete or the connection is lost. */
 export interface Responder {
+  /** See `Exchange`. */
+  readonly needsLength: boolean;
   /** `body` is null if the response has none by definition. `isLast`: the connection ends after it. */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void;
-  begin(status: number, headers: ResponseHeaders): void;
+  begin(status: number, headers: ResponseHeaders, length: number | undefined): void;
   write(chunk: Uint8Array | string): boolean;
   end(): void;
   destroy(): void;

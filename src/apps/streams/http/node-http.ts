@@ -25,12 +25,14 @@ interface Connection {
 }
 
 class NodeResponder implements Responder {
+  readonly needsLength: boolean;
   events!: RequestEvents;
   readonly #response: ServerResponse;
   /** The response to a pipelined request has no socket until its turn has come. */
   readonly #socket: Socket;
 
-  constructor(response: ServerResponse, socket: Socket) {
+  constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {
+    this.needsLength = httpVersion !== '1.1';
     this.#socket = socket;
     this.#response = response;
   }
@@ -42,7 +44,8 @@ class NodeResponder implements Responder {
     else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
   }
 
-  begin(status: number, headers: ResponseHeaders): void {
+  begin(status: number, headers: ResponseHeaders, length: number | undefined): void {
+    if (length !== undefined) this.#response.setHeader('content-length', length);
     this.#response.on('drain', () => this.events.drained());
     this.#response.writeHead(status, headers).flushHeaders();
   }
@@ -60,12 +63,18 @@ class NodeResponder implements Responder {
   }
 }
 
-function headOf({ method = '', url = '', rawHeaders }: IncomingMessage): RequestHead {
+function headOf({ method = '', url = '', httpVersion, rawHeaders }: IncomingMessage): RequestHead {
   const headers = new Map<string, string>();
   for (let at = 0; at < rawHeaders.length; at += 2)
     addHeader(headers, rawHeaders[at]!.toLowerCase(), rawHeaders[at + 1]!);
   const mark = url.indexOf('?');
-  return { method, path: mark < 0 ? url : url.slice(0, mark), query: mark < 0 ? '' : url.slice(mark + 1), headers };
+  return {
+    isHttp10: httpVersion === '1.0',
+    method,
+    path: mark < 0 ? url : url.slice(0, mark),
+    query: mark < 0 ? '' : url.slice(mark + 1),
+    headers,
+  };
 }
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
@@ -100,7 +109,7 @@ export async function listenWithNode(
       request.socket.destroy();
       return;
     }
-    const responder = new NodeResponder(response, request.socket);
+    const responder = new NodeResponder(request, response);
     const events = requested(headOf(request), responder);
     responder.events = events;
     if (events.isAdmitted) port.admit(connection.below);

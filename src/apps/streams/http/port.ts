@@ -36,7 +36,7 @@ import { listenWithUws } from './uws-http.ts';
 export interface HttpPortOptions extends ProtectionOptions {
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** `ws` stands for `node:http`. Default `auto`. */
+  /** All but `uws` stand for `node:http`: uWebSockets.js refuses HTTP/1.0, which nginx speaks by default. */
   readonly transport?: TransportChoice | undefined;
   readonly limits?: Partial<HttpLimits>;
 }
@@ -121,11 +121,11 @@ export class HttpPort implements CallHost {
     }
   }
 
-  async #listen({ host, port, transport = 'auto' }: HttpPortOptions): Promise<void> {
+  async #listen({ host, port, transport }: HttpPortOptions): Promise<void> {
     const { certificate } = this.#protection;
     if (certificate !== null && transport === 'uws')
       throw new ScriptoriumError('BAD_OPTION', 'transport uws: an HTTP port with TLS is served by node:http; use auto');
-    const uws = certificate === null ? await chooseUws(transport) : null;
+    const uws = transport === 'uws' ? await chooseUws(transport) : null;
     const options: ListenerOptions = {
       host,
       port,

@@ -1,4 +1,4 @@
-/** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`. */
+/** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`, but refuses HTTP/1.0. */
 
 import { STATUS_CODES } from 'node:http';
 import { listenOn, type Uws } from '../../../hosting.ts';
@@ -25,9 +25,13 @@ type HttpResponse = Parameters<Route>[0];
 type HttpRequest = Parameters<Route>[1];
 
 class UwsResponder implements Responder {
+  /** Without a length, the library tells only at the price of an empty line whether a chunk has left. */
+  readonly needsLength = true;
   events!: RequestEvents;
   /** Null when the response is complete or the connection lost: the library throws if it is used then. */
   #response: HttpResponse | null;
+  /** Of a body that stays with us until it is sent: its length, the last chunk, and where in the body that begins. */
+  #body: { readonly length: number; chunk: Uint8Array; start: number } | null = null;
 
   constructor(response: HttpResponse) {
     this.#response = response;
@@ -52,27 +56,42 @@ class UwsResponder implements Responder {
       if (body === null) {
         response.endWithoutBody();
         this.#over();
-      } else this.#sendLong(response, typeof body === 'string' ? Buffer.from(body) : body);
+      } else {
+        this.#expect(Buffer.byteLength(body));
+        this.write(body);
+      }
     });
   }
 
-  #sendLong(response: HttpResponse, body: Uint8Array): void {
-    const sendFrom = (offset: number): boolean => {
-      const [isTaken, isDone] = response.tryEnd(body.subarray(offset), body.length);
-      if (isDone) this.#over();
-      return isTaken;
-    };
-    sendFrom(0);
+  #expect(length: number): void {
+    this.#body = { length, chunk: new Uint8Array(0), start: 0 };
     this.#response?.onWritable((offset) => {
-      let isTaken = false;
-      this.#response?.cork(() => (isTaken = sendFrom(offset)));
+      const isTaken = this.#sendFrom(offset);
+      if (isTaken) this.events.drained();
       return isTaken;
     });
   }
 
-  begin(status: number, headers: ResponseHeaders): void {
+  /** Returns whether all of the last chunk is taken. */
+  #sendFrom(offset: number): boolean {
+    const [response, { length, chunk, start }] = [this.#response, this.#body!];
+    if (offset === start + chunk.length) return true;
+    let isTaken = false;
+    response?.cork(() => {
+      const [hasTaken, isDone] = response.tryEnd(chunk.subarray(offset - start), length);
+      isTaken = hasTaken;
+      if (isDone) this.#over();
+    });
+    return isTaken;
+  }
+
+  begin(status: number, headers: ResponseHeaders, length: number | undefined): void {
     const response = this.#response;
     response?.cork(() => writeHead(response, status, headers));
+    if (length !== undefined) {
+      this.#expect(length);
+      return;
+    }
     // This is called whenever the socket takes more, however much is still queued, and the queue moves only with a write. An
     // empty line, which means nothing between events, both moves it and tells whether it is empty.
     this.#response?.onWritable(() => {
@@ -83,6 +102,12 @@ class UwsResponder implements Responder {
   }
 
   write(chunk: Uint8Array | string): boolean {
+    const body = this.#body;
+    if (body !== null) {
+      body.start += body.chunk.length;
+      body.chunk = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
+      return this.#sendFrom(body.start);
+    }
     const response = this.#response;
     let isTaken = false;
     response?.cork(() => (isTaken = response.write(chunk)));
@@ -109,7 +134,13 @@ function writeHead(response: HttpResponse, status: number, headers: ResponseHead
 function headOf(request: HttpRequest): RequestHead {
   const headers = new Map<string, string>();
   request.forEach((name, value) => void addHeader(headers, name, value));
-  return { method: request.getCaseSensitiveMethod(), path: request.getUrl(), query: request.getQuery() ?? '', headers };
+  return {
+    isHttp10: false,
+    method: request.getCaseSensitiveMethod(),
+    path: request.getUrl(),
+    query: request.getQuery() ?? '',
+    headers,
+  };
 }
 
 export async function listenWithUws(

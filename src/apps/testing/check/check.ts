@@ -77,6 +77,7 @@ const HEADLINES: Readonly<Record<CheckFailure, string>> = {
     'the state machine is not deterministic: it keeps something outside its state, as in a variable of its module',
   'query-changes-state': 'the state machine is not deterministic: a query changes it',
   snapshot: 'the state machine does not survive its snapshot',
+  'failed-timer': 'a timer of the state machine throws',
   untested: 'the state machine was not tested',
 };
 

@@ -66,6 +66,7 @@ export class Instance {
       throw new Misuse('nondeterministic', errors || 'it asks for clock or chance of its host, and catches the error');
     if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
     for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
+    if (ofTimer !== '') throw new Misuse('failed-timer', ofTimer);
     return seen;
   }
 

@@ -58,7 +58,10 @@ export function drawSteps(sources: Sources, length: number, chance: Chance): Ste
     const source = chance.pick(commands);
     return { kind: 'command', name: source.name, index, ...source.draw(chance) };
   });
-  return [...steps, ...sources.queries.map((source) => query(source, true))];
+  const asked = sources.queries.map((source) => query(source, true));
+  // So that timers fire which were set late in the run, or for years ahead.
+  const millis = 3660 * DAY_MILLIS;
+  return [...steps, ...asked, { kind: 'advance', millis, index: length + 1, text: `clock.advance(${millis})` }];
 }
 
 function byteSources(section: Section, given: unknown): Source[] {

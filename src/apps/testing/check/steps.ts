@@ -27,9 +27,16 @@ export interface Outcome {
  * - `module-state`: something outside the state matters, so a worker that has restarted differs from the others.
  * - `query-changes-state`: a worker that has answered a query differs from one that has not.
  * - `snapshot`: the state cannot be stored, or is another one after `restore`.
+ * - `failed-timer`: a timer throws or refuses, which no caller would see.
  * - `untested`: the inputs did not get through, so nothing is known.
  */
-export type CheckFailure = 'nondeterministic' | 'module-state' | 'query-changes-state' | 'snapshot' | 'untested';
+export type CheckFailure =
+  | 'nondeterministic'
+  | 'module-state'
+  | 'query-changes-state'
+  | 'snapshot'
+  | 'failed-timer'
+  | 'untested';
 
 export interface Finding {
   readonly kind: CheckFailure;

@@ -9,11 +9,14 @@ import {
   type ProposeOptions,
   rules,
 } from '../../../service.ts';
-import { NamedLogs } from '../../logs/client/named-logs.ts';
+import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
-import type { Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
+import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
+import { utf8Length } from '../values/text.ts';
 import { CommandSender } from './command-sender.ts';
+import { type EventLogs, logsWithEvents } from './event-logs.ts';
+import { type FailedTimers, failedTimersOf } from './failed-timers.ts';
 import { answerOf, ask, invalidInput } from './outcomes.ts';
 import { Watches } from './watches.ts';
 
@@ -42,14 +45,18 @@ export type CallArguments<Of extends Handler, Options> =
 
 /** What a client needs to know of a machine. Give `typeof machine`. */
 export interface MachineType {
-  readonly definition: { readonly commands: Handlers; readonly queries: Handlers };
+  readonly definition: {
+    readonly commands: Handlers;
+    readonly queries: Handlers;
+    readonly events: EventSchemas | null;
+  };
 }
 
 /** What `machineClient` returns. */
 export interface MachineClient<Of extends MachineType> {
   /**
    * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
-   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`, before anything is logged;
+   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
    * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
    * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -74,8 +81,13 @@ export interface MachineClient<Of extends MachineType> {
       ...call: CallArguments<Of['definition']['queries'][Name], WatchOptions>
     ) => AsyncGenerator<ResultOf<Of['definition']['queries'][Name]>, void>;
   };
-  /** The named logs of the cluster, with the events that commands have emitted. */
-  readonly logs: NamedLogs;
+  /**
+   * The named logs of the cluster. Each that `events` declares with a schema is also a property, and gives typed values.
+   * So with `events: { holds: Hold }`, `logs.holds.follow()` yields records whose `value` is a `Hold`.
+   */
+  readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
+  /** The timers that have thrown, with their errors. */
+  readonly failedTimers: FailedTimers;
 }
 
 const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
@@ -89,7 +101,7 @@ const checkCommandOptions = optionsCheck<CommandOptions>({
   idempotencyKey: rules.rule(
     `a string of 1 to ${MAX_KEY_BYTES} bytes`,
     // In UTF-8, all lone surrogates become one character, so different keys would be the same.
-    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && Buffer.byteLength(key) <= MAX_KEY_BYTES,
+    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && utf8Length(key) <= MAX_KEY_BYTES,
   ),
 });
 
@@ -110,7 +122,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   function command(name: string, input: unknown, options: CommandOptions = NO_OPTIONS): Promise<unknown> {
     try {
       if (options !== NO_OPTIONS) checkCommandOptions(options);
-      return sender.send(callOf(name, input, options.idempotencyKey), input !== undefined, options);
+      return sender.send(callOf(name, input, options.idempotencyKey), options);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -130,7 +142,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   }
 
   const client = { commands: byName(command), queries: byName(query), watch: byName(watch) };
-  return { ...client, logs: new NamedLogs(service) } as MachineClient<Of>;
+  return { ...client, logs: logsWithEvents(service), failedTimers: failedTimersOf(service) } as MachineClient<Of>;
 }
 
 function callOf(name: string, input: unknown, key = ''): Call {

@@ -68,7 +68,7 @@ export const readFailure = (error: unknown): unknown =>
     ? notTyped(error)
     : error;
 
-export const notTypedIfUnreadable = (error: unknown): unknown =>
+const notTypedIfUnreadable = (error: unknown): unknown =>
   isScriptoriumError(error) && error.code === 'BAD_FRAME' ? notTyped(error) : error;
 
 const notTyped = (cause: unknown): ScriptoriumError =>

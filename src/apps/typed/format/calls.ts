@@ -3,23 +3,37 @@
  * `u8 length` and ASCII, and a value is a `u32 length` and bytes of the value format. A command or query is a `u8 kind`, and then:
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
- *   query, check: the same. A query has one call, and no key.
- *   describe, fit: nothing.
+ *   query: the same, with one call and no key.
+ *   describe, fit, timerProbes: nothing.
+ *   state, probe: bytes of the value format; see state.ts and probes.ts.
+ *   Those of timers, and their answers, are in timers/format.ts.
+ *   expire, rollback: nothing. consent: a `Consent` in the value format; it throws unless a rollback keeps to it.
  *
- * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value. If all calls pass a check,
- * the answer is `ALL_PASSED` instead.
+ * The answer has an outcome for each call, or else one (`fit`: none): a `u8 status` and a value.
  */
 import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
+import { utf8At, utf8Length } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
-export const TYPED_COMMAND = { calls: 200, fire: 201 } as const;
-/** `check` validates the inputs of commands, and runs none. `fit` throws if the code does not fit the state or its timers. */
-export const TYPED_QUERY = { query: 200, check: 201, describe: 202, fit: 203, watch: 204 } as const;
+export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211, expire: 220 } as const;
+/** `fit` throws if the code does not fit the state or its timers. */
+export const TYPED_QUERY = {
+  query: 200,
+  describe: 202,
+  fit: 203,
+  watch: 204,
+  failedTimers: 210,
+  state: 220,
+  probe: 221,
+  timerProbes: 222,
+  rollback: 230,
+  consent: 231,
+} as const;
 
 /** What became of a call. Only `returned` has changed the state. */
 export const OUTCOME = {
-  /** The value is what the handler has returned; undefined after a check. */
+  /** The value is what the handler has returned. */
   returned: 0,
   /** The value is a `RefusalFields`. */
   refused: 1,
@@ -69,10 +83,6 @@ export interface MachineDescription {
   readonly queries: readonly string[];
 }
 
-/** No outcome begins with this byte, and no other kind of state machine is likely to answer so. */
-export const ALL_PASSED: Uint8Array = Buffer.from('\xffpassed', 'latin1');
-export const haveAllPassed = (answer: Uint8Array): boolean => Buffer.compare(answer, ALL_PASSED) === 0;
-
 /** Throws a RangeError if a name or key is too long. */
 export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   const bytes = calls.reduce((sum, { name, key, input }) => sum + name.length + key.length + input.length + 6, 1);
@@ -80,12 +90,20 @@ export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   writer.u8(kind);
   for (const { name, key, input } of calls) {
     writer.ascii(name);
-    writer.u8(key === '' ? 0 : Buffer.byteLength(key));
-    if (key !== '') writer.raw(Buffer.from(key));
+    writeKey(writer, key);
     writer.u32(input.length);
     writer.raw(input);
   }
   return writer.written();
+}
+
+function writeKey(writer: ByteWriter, key: string): void {
+  const length = utf8Length(key);
+  if (length === key.length) writer.ascii(key);
+  else {
+    writer.u8(length);
+    writer.raw(Buffer.from(key));
+  }
 }
 
 /** Decodes all calls, so that malformed bytes throw before anything is changed. Inputs are views of `bytes`. */
@@ -97,7 +115,7 @@ export function decodeCalls(bytes: Uint8Array): Call[] {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
     const name = reader.ascii(CALL_NAME);
     const keyBytes = reader.u8();
-    const key = keyBytes === 0 ? '' : Buffer.from(reader.raw(keyBytes)).toString();
+    const key = keyBytes === 0 ? '' : utf8At(bytes, reader.skip(keyBytes), keyBytes);
     calls.push({ name, key, input: nextValue() });
   }
   return calls;
@@ -111,6 +129,21 @@ export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
     writer.raw(value);
   }
   return writer.written();
+}
+
+/** Leaves out the messages of errors and schemas, which may quote an error of Node.js. Copies nothing if there are none. */
+export function withoutMessages(answer: Uint8Array): Uint8Array {
+  const kept: Uint8Array[] = [];
+  let from = 0;
+  for (const reader = new ByteReader(answer); !reader.isAtEnd; ) {
+    const status = reader.u8();
+    const length = reader.u32();
+    const start = reader.skip(length);
+    if (status !== OUTCOME.failed && status !== OUTCOME.invalid) continue;
+    kept.push(answer.subarray(from, start - 4));
+    from = start + length;
+  }
+  return from === 0 ? answer : Buffer.concat([...kept, answer.subarray(from)]);
 }
 
 /** Throws BAD_FRAME unless there are `count` outcomes: another state machine may have taken the command. */
@@ -135,3 +168,7 @@ function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () =>
     return new Uint8Array(buffer, byteOffset + reader.skip(length), length);
   };
 }
+
+/** Whether `client.logs[name]` means something else than a log: a method, or what `await` and `JSON.stringify` look for. */
+export const isTakenLogName = (name: string): boolean =>
+  name in Object.prototype || ['log', 'list', 'follow', 'releaseHold', 'then', 'toJSON'].includes(name);

@@ -13,8 +13,16 @@ export interface TimerOptions {
   readonly id?: string;
 }
 
+/** The logs that a machine emits to, by their names: the schema of a log's events, which are stored as JSON, or `'bytes'`. */
+export type EventSchemas = Readonly<Record<string, StandardSchemaV1 | 'bytes'>>;
+
+/** What `emit` takes for a log that is declared so. */
+export type EventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : Uint8Array;
+/** What its schema makes of that. */
+export type StoredEventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : Uint8Array;
+
 /** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
-export interface CommandContext<Timers extends Handlers = Handlers> {
+export interface CommandContext<Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
   /** The log's time at this entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
   readonly now: number;
   /** The index of this log entry. Calls that have travelled together share it. */
@@ -34,8 +42,11 @@ export interface CommandContext<Timers extends Handlers = Handlers> {
   ): void;
   /** Removes the pending timer with this id. Returns whether there was one. */
   cancel(id: string): boolean;
-  /** Appends a record to a named log, in this log entry: bytes as they are, anything else as JSON. At most 1 MiB. */
-  emit(log: string, event: unknown): void;
+  /**
+   * Appends an event of at most 1 MiB to one of the logs in `events`, in this log entry. What its schema makes of it is stored
+   * as JSON. Throws if the schema refuses it, or if JSON would lose a part of it.
+   */
+  emit<Log extends keyof Events & string>(log: Log, event: EventOf<Events[Log]>): void;
 }
 
 /** A command or query. `Input` is what a caller passes, and `Result` what it gets. */
@@ -60,17 +71,17 @@ export type Synchronous<Result> = Result &
   (Result extends PromiseLike<unknown> ? 'a handler cannot be async' : unknown);
 
 /** Makes a command, with or without an input. Its handler changes `state` in place. */
-export interface CommandBuilder<State, Timers extends Handlers = Handlers> {
+export interface CommandBuilder<State, Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
   <Schema extends StandardSchemaV1, Result>(
     schema: Schema,
     run: (
       state: State,
       input: StandardSchemaV1.InferOutput<Schema>,
-      context: CommandContext<Timers>,
+      context: CommandContext<Timers, Events>,
     ) => Synchronous<Result>,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
-    run: (state: State, input: undefined, context: CommandContext<Timers>) => Synchronous<Result>,
+    run: (state: State, input: undefined, context: CommandContext<Timers, Events>) => Synchronous<Result>,
   ): Handler<undefined, Result>;
 }
 
@@ -97,12 +108,47 @@ export interface IdempotencyOptions {
   readonly maxKeys?: number;
 }
 
+/** A number in decimal digits, plus one. */
+export type Successor<Digits extends string> = Digits extends `${infer Tens}9`
+  ? `${Tens extends '' ? 1 : Successor<Tens>}0`
+  : {
+      [Last in 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8]: Digits extends `${infer Tens}${Last}`
+        ? `${Tens}${[1, 2, 3, 4, 5, 6, 7, 8, 9][Last]}`
+        : never;
+    }[0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8];
+
+/** What the migration to version `To` must return. `Olds` has what each migration takes. */
+export type Migrated<To, Olds, State> = [Successor<`${To & (number | string)}`>] extends [
+  `${infer Next extends number}`,
+]
+  ? Olds extends Record<Next, infer Old>
+    ? Old
+    : State
+  : State;
+
+/** How long a machine keeps its state from before a migration, and how many later calls, for `scriptorium rollback`. */
+export interface RollbackBounds {
+  /**
+   * The state is kept for so much logged time after its migration. 0 keeps none.
+   * @defaultValue 86,400,000 (a day)
+   */
+  readonly keepMillis?: number;
+  /**
+   * So many later commands and timers are recorded, or 256 bytes for each; a rollback loses further ones. Writes wait
+   * while it replays them. At most 8,000,000.
+   * @defaultValue 100,000
+   */
+  readonly maxCalls?: number;
+}
+
 /** What `defineMachine` takes. Write `state` first: the compiler infers from top to bottom. */
 export interface MachineDefinition<
   State,
   Commands extends Handlers,
   Queries extends Handlers,
   Timers extends Handlers,
+  Events extends EventSchemas = EventSchemas,
+  Olds = unknown,
 > {
   /** Code with another name never takes over the state. */
   readonly name: string;
@@ -110,12 +156,22 @@ export interface MachineDefinition<
   readonly version?: number;
   /** Makes the initial state: an object of plain data. */
   readonly state: () => State;
-  /** By the version that they lead to. Each takes the state of the version before, and returns the new one. */
-  readonly migrations?: Readonly<Record<number, (old: never) => object>>;
+  /**
+   * By the version that they lead to. Each declares the type of the state that it takes, and must return what the next one
+   * takes; the last one, the type of `state`. A new top-level field needs none: it gets its value from `state`.
+   * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
+   */
+  readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
   readonly idempotency?: IdempotencyOptions;
+  readonly rollback?: RollbackBounds;
+  /**
+   * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.
+   * @defaultValue none: any event may go to any log unchecked, and a log is the machine's from its first record on
+   */
+  readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
-  readonly timers?: (command: CommandBuilder<State>) => Timers;
-  readonly commands: (command: CommandBuilder<State, Timers>) => Commands;
+  readonly timers?: (command: CommandBuilder<State, Handlers, Events>) => Timers;
+  readonly commands: (command: CommandBuilder<State, Timers, Events>) => Commands;
   readonly queries?: (query: QueryBuilder<State>) => Queries;
 }
 
@@ -124,12 +180,16 @@ export interface CheckedDefinition<
   State = unknown,
   Commands extends Handlers = Handlers,
   Queries extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
 > {
   readonly name: string;
   readonly version: number;
   readonly state: () => State;
   readonly migrations: Readonly<Record<number, (old: never) => object>>;
   readonly idempotency: Required<IdempotencyOptions>;
+  readonly rollback: Required<RollbackBounds>;
+  /** Null if the machine declares none. It has no prototype. */
+  readonly events: Events | null;
   /** These three have no prototype, so any name can be looked up. */
   readonly timers: Handlers;
   readonly commands: Commands;
@@ -137,7 +197,11 @@ export interface CheckedDefinition<
 }
 
 /** What `defineMachine` returns: the default export of a state machine's module. */
-export interface Machine<State = unknown, Commands extends Handlers = Handlers, Queries extends Handlers = Handlers>
-  extends StateMachineFactory {
-  readonly definition: CheckedDefinition<State, Commands, Queries>;
+export interface Machine<
+  State = unknown,
+  Commands extends Handlers = Handlers,
+  Queries extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
+> extends StateMachineFactory {
+  readonly definition: CheckedDefinition<State, Commands, Queries, Events>;
 }

@@ -1,37 +1,52 @@
 /**
- * What is special about the bundle of a typed state machine. Its results depend on two things outside its code: the runtime of
- * this package, and the source map, since errors name file and line. A last line brings both under its hash.
+ * What is special about the bundle of a typed state machine. Its results depend on the runtime of this package, so a last
+ * line names the version of that. A newer package makes another bundle of the same source, and an ordinary deploy then
+ * changes the runtime, at one log entry.
  */
 
-import { createHash } from 'node:crypto';
-import { basename } from 'node:path';
 import type { MachineRuntime } from '../../../service.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
+import { outcomesOf, probesFor } from '../format/probes.ts';
 import { whileLoading } from './ambient.ts';
 
 /**
  * Stands for all that src/apps/typed and the named logs within it do with a log entry. It changes whenever the same entries could
  * give other results, another digest or another snapshot. test/golden/machines has a history for it.
  */
-export const RUNTIME_VERSION = 3;
+export const RUNTIME_VERSION = 4;
+/**
+ * Bundles from this version on still run, and answer as they always did: whatever has changed since must depend on
+ * `Parts.runtime`. It stays at or below the version of the last release, whose clusters could otherwise not be upgraded.
+ */
+export const OLDEST_RUNTIME_VERSION = 4;
 
-const MARK = /^\/\/ typed runtime (\d+), lines \w+\n$/;
+const MARK = /^\/\/ typed runtime (\d+)/;
+
+let loaded = RUNTIME_VERSION;
+
+/** The version of the last bundle that this thread has loaded. Its state machine is made before another is loaded. */
+export const loadedVersion = (): number => loaded;
+
+/** Throws unless this package has that version of the runtime. `what` begins the message. */
+export function checkRuntime(version: number, what: string): void {
+  if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
+  const known = `this scriptorium has versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
+  throw new Error(
+    `${what} version ${version} of the typed runtime, and ${known}; run one that has it, and skip no release in an upgrade`,
+  );
+}
 
 /** What a worker needs to bundle, load and deploy a typed state machine. It finds this by itself; programs have no use for it. */
 export const MACHINE_RUNTIME: MachineRuntime = {
   claims: (text) => text.includes('defineMachine'),
-  seal(text, map) {
-    const { mappings, sources } = JSON.parse(map) as { mappings: string; sources: string[] };
-    const lines = [mappings, ...sources.map((source) => basename(source))].join('\n');
-    const hash = createHash('sha256').update(lines).digest('hex').slice(0, 32);
-    return `${text}// typed runtime ${RUNTIME_VERSION}, lines ${hash}\n`;
-  },
+  seal: (text) => `${text}// typed runtime ${RUNTIME_VERSION}\n`,
   async load(text, evaluate) {
-    const version = MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1];
-    if (Number(version) === RUNTIME_VERSION) return await whileLoading(evaluate);
-    throw new Error(
-      `it was bundled for version ${version} of the typed runtime, and this scriptorium has version ${RUNTIME_VERSION}; run the scriptorium that bundled it`,
-    );
+    const version = Number(MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1]);
+    checkRuntime(version, 'it was bundled for');
+    loaded = version;
+    return await whileLoading(evaluate);
   },
   trialQuery: Uint8Array.of(TYPED_QUERY.fit),
+  probesFor,
+  outcomesOf,
 };

@@ -4,11 +4,9 @@ import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
-import { fingerprintOf } from './keys.ts';
 import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
-const FAILED_TIMERS = 'failed-timers';
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
@@ -70,48 +68,19 @@ export class Commands {
   fireDue(entry: Entry): void {
     const fire = ({ command, input }: Timer): void => {
       try {
-        this.#run(timerHandler(this.#definition, command), command, decodeValue(input), entry, true);
+        this.#run(timerHandler(this.#definition, command), { name: command, key: '', input }, entry, true);
       } catch (error) {
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
     };
-    this.#parts.timers.fireDue(entry.timestampMillis, fire, (timer) => this.#noteFailure(timer, entry));
+    this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
 
-  skipped(entry: EntryContext): void {
-    this.#parts.timers.skipped(entry.timestampMillis, (timer) => this.#noteFailure(timer, entry));
-  }
-
-  /** The failed timers that are still in their log; all of them while that takes no records. */
-  get unresolvedTimers(): number {
-    const { timers, logs } = this.#parts;
-    if (timers.failed === 0) return 0;
-    const { id, isClosed, fence, records } = logs.at(FAILED_TIMERS);
-    const isRefusing = id === 0 ? !logs.admits(1) : isClosed || fence !== 0;
-    return isRefusing ? timers.failed : records.nextIndex - records.firstIndex;
-  }
-
-  /** The error is left out: versions of Node.js word theirs differently, and all workers must have the same log. */
-  #noteFailure({ command, id, dueMillis, input }: Timer, entry: EntryContext): void {
-    const { events } = this.#parts;
-    const brief = { name: command, id, dueMillis };
-    for (const event of [{ ...brief, input: decodeValue(input) }, brief]) {
-      try {
-        events.emit(FAILED_TIMERS, event, entry.timestampMillis);
-        break;
-      } catch {
-        // JSON cannot hold the input, or somebody has closed the log. `status` counts the failure in any case.
-      }
-    }
-    events.commit(entry);
-  }
-
-  #call({ name, key, input }: Call, entry: Entry): CallOutcome {
-    if (key === '') return this.#attempt(name, input, entry);
+  #call(call: Call, entry: Entry): CallOutcome {
+    if (call.key === '') return this.#attempt(call, entry);
     const { keys } = this.#parts;
     keys.forgetExpired(entry.timestampMillis);
-    const fingerprint = fingerprintOf(name, input);
-    const earlier = keys.recall(key, fingerprint);
+    const earlier = keys.recall(call);
     if (earlier === 'other')
       return outcomeOf(
         OUTCOME.keyReused,
@@ -120,40 +89,46 @@ export class Commands {
     if (earlier !== null) return earlier;
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
-    const outcome = this.#attempt(name, input, entry);
+    const outcome = this.#attempt(call, entry);
     // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with mended code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
-      keys.remember(key, fingerprint, outcome, entry.timestampMillis);
+      keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
   }
 
-  #attempt(name: string, input: Uint8Array, entry: Entry): CallOutcome {
+  #attempt(call: Call, entry: Entry): CallOutcome {
+    const { name } = call;
     const { commands } = this.#definition;
     try {
       const handler = commands[name];
       if (handler === undefined) throw unknownName('command', name, commands);
-      return this.#run(handler, name, decodeValue(input), entry, false);
+      return this.#run(handler, call, entry, false);
     } catch (error) {
       return error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
     }
   }
 
   /** If it throws, nothing has changed. */
-  #run(handler: Handler, name: string, given: unknown, entry: Entry, isTimer: boolean): CallOutcome {
-    const { store, timers, events } = this.#parts;
-    const input = validated(handler, name, given);
+  #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean): CallOutcome {
+    const { store, timers, events, kept } = this.#parts;
+    const { name } = call;
+    const trace = kept.isEmpty ? null : kept.trace(entry);
+    const input = validated(handler, name, decodeValue(call.input));
     let outcome: CallOutcome;
     this.#entry = entry;
     try {
       outcome = store.transact((state) => {
         let result: unknown;
         try {
-          result = handler.run(state as never, input as never, this.#context as never);
+          result =
+            trace === null
+              ? handler.run(state as never, input as never, this.#context as never)
+              : trace.run(handler, state, input, this.#context);
         } catch (error) {
           throw isTimer ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
-        // A timer cannot be sent again. The leader's throttle holds back the entries that fire it.
-        if (!isTimer && events.mustWait)
+        // A timer never gets here at the bound: it waits in its queue.
+        if (events.mustWait)
           throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
@@ -169,6 +144,7 @@ export class Commands {
     }
     timers.commit();
     events.commit(entry);
+    if (!kept.isEmpty) kept.ran(call, isTimer, entry, trace, outcome.value);
     return outcome;
   }
 

@@ -1,14 +1,41 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../service.ts';
-import { CALL_NAME } from '../format/calls.ts';
-import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
+import { CALL_NAME, isTakenLogName } from '../format/calls.ts';
+import type {
+  CheckedDefinition,
+  EventSchemas,
+  Handler,
+  Handlers,
+  Machine,
+  MachineDefinition,
+} from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
 import { noteOrigin } from './origin.ts';
 
-const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'timers', 'commands', 'queries'];
-const DEFAULT_IDEMPOTENCY = { keepMillis: 24 * 60 * 60 * 1000, maxKeys: 1_000_000 };
-const MAX_IDEMPOTENCY = { keepMillis: 2 ** 45, maxKeys: 8_000_000 };
+const FIELDS = [
+  'name',
+  'version',
+  'state',
+  'migrations',
+  'idempotency',
+  'rollback',
+  'events',
+  'timers',
+  'commands',
+  'queries',
+];
+const DAY_MILLIS = 24 * 60 * 60 * 1000;
+const BOUNDS = {
+  idempotency: {
+    keepMillis: { min: 1, defaultValue: DAY_MILLIS, max: 2 ** 45 },
+    maxKeys: { min: 1, defaultValue: 1_000_000, max: 8_000_000 },
+  },
+  rollback: {
+    keepMillis: { min: 0, defaultValue: DAY_MILLIS, max: 2 ** 45 },
+    maxCalls: { min: 1, defaultValue: 100_000, max: 8_000_000 },
+  },
+};
 const MAX_VERSION = 2 ** 31;
 
 /**
@@ -27,8 +54,12 @@ export function defineMachine<
   Commands extends Handlers,
   Queries extends Handlers = Record<never, never>,
   Timers extends Handlers = Handlers,
->(definition: MachineDefinition<State, Commands, Queries, Timers>): Machine<State, Commands, Queries> {
-  const checked = check(definition) as CheckedDefinition<State, Commands, Queries>;
+  Events extends EventSchemas = EventSchemas,
+  Olds = unknown,
+>(
+  definition: MachineDefinition<State, Commands, Queries, Timers, Events, Olds>,
+): Machine<State, Commands, Queries, Events> {
+  const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events>;
   const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
   noteOrigin(machine);
   return machine;
@@ -36,7 +67,7 @@ export function defineMachine<
 
 function check(given: unknown): CheckedDefinition {
   const fields = fieldsOf(given, 'the definition', FIELDS);
-  const { name, version = 1, state, migrations = {}, idempotency = {} } = fields;
+  const { name, version = 1, state, migrations = {} } = fields;
   if (typeof name !== 'string' || !CALL_NAME.test(name))
     refuse('`name` must be 1 to 200 ASCII characters without spaces');
   checkInteger(version, '`version`', MAX_VERSION);
@@ -48,20 +79,47 @@ function check(given: unknown): CheckedDefinition {
       );
     checkFunction(migration, `migrations.${to}`, '(old) => ({ ...old, prices: new Map() })');
   }
-  const bounds = { ...DEFAULT_IDEMPOTENCY };
-  const givenBounds = fieldsOf(idempotency, '`idempotency`', Object.keys(bounds));
-  for (const key of ['keepMillis', 'maxKeys'] as const) {
-    const value = givenBounds[key] ?? bounds[key];
-    checkInteger(value, `idempotency.${key}`, MAX_IDEMPOTENCY[key]);
-    bounds[key] = value;
-  }
   const commands = handlersOf(fields.commands, 'commands', 'command');
   const timers = handlersOf(fields.timers ?? (() => ({})), 'timers', 'command');
   const queries = handlersOf(fields.queries ?? (() => ({})), 'queries', 'query');
   const twice = Object.keys(timers).find((one) => one in commands);
   if (twice !== undefined)
     refuse(`${twice} is in both \`timers\` and \`commands\`; a timer can run either, so keep one`);
-  return { name, version, state, migrations, idempotency: bounds, timers, commands, queries } as CheckedDefinition;
+  const events = fields.events === undefined ? null : eventsOf(fields.events);
+  return {
+    name,
+    version,
+    state,
+    migrations,
+    idempotency: boundsOf('idempotency', fields.idempotency),
+    rollback: boundsOf('rollback', fields.rollback),
+    events,
+    timers,
+    commands,
+    queries,
+  } as CheckedDefinition;
+}
+
+function eventsOf(given: unknown): EventSchemas {
+  const events = fieldsOf(given, '`events`');
+  for (const [name, schema] of Object.entries(events)) {
+    if (!CALL_NAME.test(name)) refuse(`events.${name}: a name must be 1 to 200 ASCII characters without spaces`);
+    if (isTakenLogName(name)) refuse(`events.${name}: the client's \`logs.${name}\` is taken; choose another name`);
+    if (schema !== 'bytes' && !isSchema(schema))
+      refuse(`events.${name} must be a Standard Schema (of zod, valibot, arktype…), or 'bytes'`);
+    if (Object(schema).async === true) refuse(`the schema of events.${name} is async; a state machine cannot wait`);
+  }
+  return Object.freeze(Object.assign(Object.create(null), events));
+}
+
+function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
+  const fields = fieldsOf(given, `\`${section}\``, Object.keys(BOUNDS[section]));
+  const bounds = Object.entries(BOUNDS[section]).map(([key, { min, defaultValue, max }]) => {
+    const value = fields[key] ?? defaultValue;
+    checkInteger(value, `${section}.${key}`, max, min);
+    return [key, value];
+  });
+  return Object.fromEntries(bounds);
 }
 
 function handlersOf(make: unknown, section: string, builder: string): Handlers {
@@ -101,9 +159,9 @@ function fieldsOf(value: unknown, what: string, known?: readonly string[]): Reco
   return value as Record<string, unknown>;
 }
 
-function checkInteger(value: unknown, what: string, max: number): asserts value is number {
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > max)
-    refuse(`${what} must be an integer from 1 to ${max}`);
+function checkInteger(value: unknown, what: string, max: number, min = 1): asserts value is number {
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max)
+    refuse(`${what} must be an integer from ${min} to ${max}`);
 }
 
 function checkFunction(value: unknown, what: string, example: string): asserts value is (given: unknown) => unknown {

@@ -1,12 +1,14 @@
 /** The events of the command that runs. All that could refuse one is checked when it is emitted, so that `commit` cannot fail. */
 
-import { ok as assert } from 'node:assert';
 import { types } from 'node:util';
-import { crc32 } from 'node:zlib';
 import { type EntryContext, MAX_ENTRY_BYTES } from '../../../service.ts';
 import { isJson } from '../../logs/format/json.ts';
-import { NAME, OPERATION, STATUS } from '../../logs/format/operations.ts';
+import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';
+import type { EventSchemas } from '../format/definition.ts';
+import { chained } from '../values/hash.ts';
+import { simpleJsonOf } from '../values/simple-json.ts';
+import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
 
 const MAX_BYTES_PER_COMMAND = 4 * MAX_ENTRY_BYTES;
 const MAX_EVENTS_PER_COMMAND = 65_536;
@@ -21,12 +23,40 @@ export class Events {
   /** Of all events ever. The named logs have no digest, so this is what shows that workers emit alike. */
   checksum = 0;
   readonly #table: LogTable;
-  readonly #pending = new Map<string, Pending>();
+  readonly #schemas: EventSchemas | null;
+  /** No part of the state: why a declared log should not have been taken over. */
+  #conflict: string | null = null;
+  #pending = new Map<string, Pending>();
   #bytes = 0;
   #count = 0;
 
-  constructor(table: LogTable) {
+  constructor(table: LogTable, schemas: EventSchemas | null) {
     this.#table = table;
+    this.#schemas = schemas;
+    this.declare();
+  }
+
+  /** Makes the declared logs. It changes nothing in a state that this code has had before, so every restore may call it. */
+  declare(): void {
+    for (const [name, schema] of Object.entries(this.#schemas ?? {})) {
+      this.#conflict ??= this.#conflictOf(name, schema !== 'bytes');
+      this.#table.declare(name, schema !== 'bytes');
+    }
+  }
+
+  /** Asked of new code before it is deployed. Throws if it declares a log that has another use. */
+  checkLogs(): void {
+    if (this.#conflict !== null) throw new Error(this.#conflict);
+  }
+
+  #conflictOf(name: string, wantsJson: boolean): string | null {
+    const { id, isOwned, isClosed, fence, records } = this.#table.at(name);
+    const isUsed = records.nextIndex > 1;
+    if (!isOwned && (isUsed || isClosed || fence !== 0))
+      return `events.${name}: a client has written, closed or acquired that log; delete it, or choose another name`;
+    if (isUsed && this.#table.streams.isJson(id) !== wantsJson)
+      return `events.${name}: that log holds ${wantsJson ? 'bytes' : 'JSON'}; choose another name`;
+    return null;
   }
 
   /** The leader's throttle sees the size of a command, not that of its events. So they have the bound of other copies. */
@@ -34,11 +64,11 @@ export class Events {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;
   }
 
-  emit(log: string, event: unknown, nowMillis: number): void {
-    if (typeof log !== 'string' || !NAME.test(log))
-      throw new TypeError('emit: the name of a log must be 1 to 200 ASCII characters without spaces');
-    const isBytes = types.isUint8Array(event) || event instanceof Uint8Array;
-    const record = isBytes ? Uint8Array.from(event) : Buffer.from(jsonOf(event));
+  emit(log: string, given: unknown, nowMillis: number): void {
+    const schema = this.#schemaOf(log);
+    const event = schema === null ? given : checked(log, schema, given);
+    const isBytes = schema === null ? areBytes(event) : schema === 'bytes';
+    const record = isBytes ? Uint8Array.from(event as Uint8Array) : (simpleJsonOf(event) ?? Buffer.from(jsonOf(event)));
     if (record.length > MAX_ENTRY_BYTES) throw new RangeError(`emit: an event has at most ${MAX_ENTRY_BYTES} bytes`);
     if (this.#bytes + record.length > MAX_BYTES_PER_COMMAND || this.#count === MAX_EVENTS_PER_COMMAND)
       throw new RangeError(
@@ -57,22 +87,29 @@ export class Events {
   commit(entry: EntryContext): void {
     if (this.#count === 0) return;
     for (const [log, { records, isJson }] of this.#pending) {
-      const { status, value } = this.#table.apply(
-        { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records },
-        entry,
-      );
-      assert(status === STATUS.done, 'a log takes the events that were checked');
-      if (isJson && value === 1) this.#table.streams.declareJson(log);
-      for (const record of records) this.checksum = crc32(record, this.checksum);
+      this.#table.emit(log, records, isJson, entry);
+      for (const record of records) this.checksum = chained(this.checksum, record);
     }
     this.discard();
   }
 
   discard(): void {
     if (this.#count === 0) return;
-    this.#pending.clear();
+    this.#pending = new Map(); // `clear` would allocate in the old generation
     this.#bytes = 0;
     this.#count = 0;
+  }
+
+  /** Null if the machine declares no events. */
+  #schemaOf(log: string): EventSchemas[string] | null {
+    const schema = typeof log === 'string' ? this.#schemas?.[log] : undefined;
+    if (schema !== undefined) return schema;
+    if (typeof log !== 'string' || !NAME.test(log))
+      throw new TypeError('emit: the name of a log must be 1 to 200 ASCII characters without spaces');
+    if (this.#schemas === null) return null;
+    throw new TypeError(
+      `emit: \`events\` declares no log ${log}; it has ${Object.keys(this.#schemas).join(', ') || 'none'}`,
+    );
   }
 
   #objection(name: string, bytes: Uint8Array | null, nowMillis: number): string | null {
@@ -86,6 +123,19 @@ export class Events {
   }
 }
 
+const areBytes = (value: unknown): boolean => types.isUint8Array(value) || value instanceof Uint8Array;
+
+/** The event as it is stored. A mismatch is the machine's mistake, so it is no INVALID_INPUT. */
+function checked(log: string, schema: EventSchemas[string], event: unknown): unknown {
+  if (schema === 'bytes') {
+    if (areBytes(event)) return event;
+    throw new TypeError(`emit: the log ${log} is declared as 'bytes', and this event is no Uint8Array`);
+  }
+  const result = verdictOf(schema, `events.${log}`, event);
+  if (result.issues === undefined) return result.value;
+  throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
+}
+
 function jsonOf(event: unknown): string {
   const json: string | undefined = JSON.stringify(event, withoutLoss);
   if (json === undefined) throw new TypeError('emit: the event is undefined');
@@ -93,8 +143,11 @@ function jsonOf(event: unknown): string {
 }
 
 /** `JSON.stringify` would write a Map as `{}` and NaN as `null`. */
-function withoutLoss(key: string, value: unknown): unknown {
-  const kind = lostKindOf(value);
+function withoutLoss(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  let kind = lostKindOf(value);
+  if (value === undefined && Array.isArray(this)) kind = 'undefined in an array';
+  if (value === null && this[key] instanceof Date) kind = 'an invalid Date';
+  if (typeof value === 'object' && Buffer.isBuffer(this[key])) kind = 'a value of type Buffer';
   if (kind === null) return value;
   throw new TypeError(`emit: JSON cannot hold ${kind}${key === '' ? '' : ` (at "${key}")`}; convert it, or emit bytes`);
 }

@@ -1,35 +1,34 @@
-/** The idempotency keys that a machine remembers. None is forgotten before its time: when there are too many, new ones are refused. */
+/**
+ * The idempotency keys that a machine remembers. None is forgotten before its time: when there are too many, new ones are refused.
+ *
+ * They are records in a few large buffers, which cost the garbage collector nothing. A record's time is when it expires, so that
+ * new code with a shorter `keepMillis` breaks no promise. It has the key as `u16 length` and UTF-8, the command's name, its
+ * input as `u8 length` and bytes (or `u8 HASHED` and its fingerprint), the outcome's `u8 status`, and its value.
+ */
 import { hash } from 'node:crypto';
-import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../../service.ts';
-import type { CallOutcome } from '../format/calls.ts';
+import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../logs/format/records.ts';
+import { Tail } from '../../logs/state/tiers/tail.ts';
+import { CALL_NAME, type Call, type CallOutcome } from '../format/calls.ts';
 import type { IdempotencyOptions } from '../format/definition.ts';
+import { addTerm, TERM } from '../values/hash.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
+import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
-const FINGERPRINT_CHARACTERS = 22;
+/** Few calls are repeated, and it is far cheaper to keep a short input than to make its fingerprint. */
+const MAX_KEPT_INPUT_BYTES = 160;
+const HASHED = 255;
+const FINGERPRINT_BYTES = 16;
 const OUTCOME_BYTES_PER_KEY = 256;
 /** So that a small `maxKeys` leaves space for large outcomes. */
 const MIN_OUTCOME_BYTES = 16 * 1024 * 1024;
 /** So that the first command after a long pause does not pay for all of them. */
 const MAX_FORGOTTEN_AT_ONCE = 256;
-const PIECE_BYTES = 256 * 1024;
+const ALL = Number.POSITIVE_INFINITY;
 
-interface Remembered {
-  readonly key: string;
-  readonly fingerprint: string;
-  /** Fixed at first use, so that new code with a shorter `keepMillis` breaks no promise. */
-  readonly untilMillis: number;
-  readonly status: number;
-  /** In Latin-1: a short string needs a fraction of the memory of a Uint8Array. */
-  readonly value: string;
-  next: Remembered | null;
-}
-
-/** Stands for a call. The order of an object's properties does not count: two processes may build the same input differently. */
-export function fingerprintOf(name: string, input: Uint8Array): string {
-  const bytes = Buffer.concat([Buffer.from(`${name} `), normalized(input)]);
-  return hash('sha256', bytes, 'base64').slice(0, FINGERPRINT_CHARACTERS);
-}
+/** Stands for an input. The order of an object's properties does not count: two processes may build the same input differently. */
+const fingerprintOf = (input: Uint8Array): Buffer =>
+  hash('sha256', normalized(input), 'buffer').subarray(0, FINGERPRINT_BYTES);
 
 function normalized(input: Uint8Array): Uint8Array {
   try {
@@ -42,18 +41,19 @@ function normalized(input: Uint8Array): Uint8Array {
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted);
   if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [key, sorted(item)]));
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value;
+  if (typeof value !== 'object' || value === null || ![Object.prototype, null].includes(Object.getPrototypeOf(value)))
+    return value;
   const entries = Object.entries(value).filter(([, item]) => item !== undefined);
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, item]) => [key, sorted(item)]));
 }
 
 export class IdempotencyKeys {
   readonly #options: Required<IdempotencyOptions>;
-  readonly #byKey = new Map<string, Remembered>();
-  #oldest: Remembered | null = null;
-  #newest: Remembered | null = null;
+  readonly #records = new Tail();
+  /** The index of each key's record. */
+  readonly #byKey = new Map<string, number>();
   #outcomeBytes = 0;
-  #checksum = 0;
+  readonly #sum = { high: 0, low: 0 };
 
   constructor(options: Required<IdempotencyOptions>) {
     this.#options = options;
@@ -66,86 +66,100 @@ export class IdempotencyKeys {
   }
 
   digest(): string {
-    return `${this.#byKey.size} ${this.#checksum}`;
+    return `${this.#byKey.size} ${this.#sum.low}`;
   }
 
-  has(key: string): boolean {
-    return this.#byKey.has(key);
-  }
-
-  /** The outcome of the first call with this key; 'other' if that had another fingerprint. */
-  recall(key: string, fingerprint: string): CallOutcome | 'other' | null {
-    const found = this.#byKey.get(key);
-    if (found === undefined) return null;
-    return found.fingerprint === fingerprint
-      ? { status: found.status, value: Buffer.from(found.value, 'latin1') }
+  /** The outcome of the first call with this key; 'other' if that had another name or input. */
+  recall({ name, key, input }: Call): CallOutcome | 'other' | null {
+    const index = this.#byKey.get(key);
+    if (index === undefined) return null;
+    const [bytes] = this.#records.read(index, 1, ALL);
+    const first = readRecord(bytes!, 0);
+    const kept = bytes!.subarray(first.inputAt, first.statusAt);
+    const isSame = first.name === name && fingerprintOf(input).equals(first.isHashed ? kept : fingerprintOf(kept));
+    return isSame
+      ? { status: bytes![first.statusAt]!, value: new Uint8Array(bytes!.subarray(first.statusAt + 1)) }
       : 'other';
   }
 
-  remember(key: string, fingerprint: string, { status, value }: CallOutcome, nowMillis: number): void {
-    const untilMillis = nowMillis + this.#options.keepMillis;
-    this.#add({ key, fingerprint, untilMillis, status, value: textOf(value, 'latin1'), next: null });
+  remember({ name, key, input }: Call, { status, value }: CallOutcome, nowMillis: number): void {
+    const isHashed = input.length > MAX_KEPT_INPUT_BYTES;
+    const kept = isHashed ? fingerprintOf(input) : input;
+    const keyBytes = utf8Length(key);
+    const length = 2 + keyBytes + 1 + name.length + 1 + kept.length + 1 + value.length;
+    this.#byKey.set(key, this.#records.nextIndex);
+    this.#count(key, value.length, 1);
+    const { bytes, end } = this.#records.appendBlank(length, nowMillis + this.#options.keepMillis);
+    let at = writeUtf8(key, bytes, bytes.writeUInt16LE(keyBytes, end - length));
+    bytes[at] = name.length;
+    at = writeUtf8(name, bytes, at + 1);
+    bytes[at] = isHashed ? HASHED : kept.length;
+    at = copyBytes(kept, bytes, at + 1);
+    bytes[at] = status;
+    copyBytes(value, bytes, at + 1);
   }
 
   forgetExpired(nowMillis: number): void {
-    for (let left = MAX_FORGOTTEN_AT_ONCE; left > 0; left--) {
-      const oldest = this.#oldest;
-      if (oldest === null || oldest.untilMillis >= nowMillis) return;
-      this.#byKey.delete(oldest.key);
-      this.#count(oldest, -1);
-      this.#oldest = oldest.next;
-      if (oldest.next === null) this.#newest = null;
+    const records = this.#records;
+    if (records.oldestMillis >= nowMillis) return;
+    let next = records.firstIndex;
+    for (const { key, valueBytes, untilMillis } of this.#oldest(MAX_FORGOTTEN_AT_ONCE)) {
+      if (untilMillis >= nowMillis) break;
+      this.#byKey.delete(key);
+      this.#count(key, valueBytes, -1);
+      next++;
     }
+    records.truncatePrefix(next - 1);
   }
 
-  /** Yields the number of keys, and then pieces of keys, the oldest first. */
+  /** Yields the number of pieces, and then those pieces of records, the oldest first. */
   *snapshot(): Generator<Uint8Array, void> {
-    let writer = new ByteWriter(4);
-    writer.u32(this.#byKey.size);
+    const writer = new ByteWriter(4);
+    writer.u32(this.#records.chunkCount);
     yield writer.written();
-    for (let one = this.#oldest; one !== null; ) {
-      writer = new ByteWriter(1024);
-      for (; one !== null && writer.length < PIECE_BYTES; one = one.next) {
-        const key = Buffer.from(one.key);
-        writer.u16(key.length);
-        writer.raw(key);
-        writer.ascii(one.fingerprint);
-        writer.u64(one.untilMillis);
-        writer.u8(one.status);
-        writer.u32(one.value.length);
-        writer.raw(Buffer.from(one.value, 'latin1'));
-      }
-      yield writer.written();
-    }
+    yield* this.#records.snapshot();
   }
 
   restore(next: () => Uint8Array): void {
-    const count = new ByteReader(next()).u32();
-    while (this.#byKey.size < count)
-      for (const reader = new ByteReader(next()); !reader.isAtEnd; )
-        this.#add({
-          key: textOf(reader.raw(reader.u16()), 'utf8'),
-          fingerprint: reader.ascii(/^[\w+/]+$/),
-          untilMillis: reader.u64(),
-          status: reader.u8(),
-          value: textOf(reader.raw(reader.u32()), 'latin1'),
-          next: null,
-        });
+    function* pieces(): Generator<Uint8Array> {
+      for (let left = new ByteReader(next()).u32(); left > 0; left--) yield next();
+    }
+    let index = 1;
+    this.#records.restore(index, pieces());
+    for (const { key, valueBytes } of this.#oldest(ALL)) {
+      this.#byKey.set(key, index++);
+      this.#count(key, valueBytes, 1);
+    }
   }
 
-  #add(one: Remembered): void {
-    this.#byKey.set(one.key, one);
-    this.#count(one, 1);
-    if (this.#newest === null) this.#oldest = one;
-    else this.#newest.next = one;
-    this.#newest = one;
+  *#oldest(limit: number): Generator<ReturnType<typeof readRecord>> {
+    for (const bytes of this.#records.read(this.#records.firstIndex, limit, ALL))
+      for (let at = 0; at < bytes.length; at = recordAfter(bytes, at)) yield readRecord(bytes, at);
   }
 
-  #count({ key, value }: Remembered, sign: 1 | -1): void {
-    this.#outcomeBytes += sign * value.length;
-    this.#checksum = (this.#checksum + sign * crc32(key)) | 0;
+  #count(key: string, valueBytes: number, sign: 1 | -1): void {
+    this.#outcomeBytes += sign * valueBytes;
+    addTerm(this.#sum, sign, TERM.holds, key, '');
   }
 }
 
-const textOf = ({ buffer, byteOffset, length }: Uint8Array, encoding: BufferEncoding): string =>
-  Buffer.from(buffer, byteOffset, length).toString(encoding);
+function readRecord(bytes: Uint8Array, offset: number) {
+  const end = recordAfter(bytes, offset);
+  const reader = new ByteReader(bytes, offset + RECORD_HEADER_BYTES, end);
+  const keyBytes = reader.u16();
+  const key = utf8At(bytes, reader.skip(keyBytes), keyBytes);
+  const name = reader.ascii(CALL_NAME);
+  const inputBytes = reader.u8();
+  const isHashed = inputBytes === HASHED;
+  const inputAt = reader.skip(isHashed ? FINGERPRINT_BYTES : inputBytes);
+  const statusAt = reader.skip(1);
+  return {
+    key,
+    name,
+    isHashed,
+    inputAt,
+    statusAt,
+    valueBytes: end - reader.offset,
+    untilMillis: recordTime(bytes, offset),
+  };
+}

@@ -2,48 +2,69 @@
  * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
  * the lower kinds on to its named logs.
  */
-import { Entry, type EntryContext, type RestoreMark, type StateMachine, textOf } from '../../../service.ts';
-import { namedLogsOf } from '../../logs/state/machine.ts';
 import {
-  ALL_PASSED,
+  type CodeChange,
+  Entry,
+  type EntryContext,
+  type RestoreMark,
+  type StateMachine,
+  textOf,
+} from '../../../service.ts';
+import { namedLogsOf } from '../../logs/state/machine.ts';
+import { CallCounts } from '../format/call-counts.ts';
+import {
   type CallOutcome,
   decodeCalls,
   encodeOutcomes,
   FIRST_TYPED_KIND,
-  OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
+  withoutMessages,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
-import { decodeValue, encodeValue } from '../values/index.ts';
-import { guardAmbient, replace, within } from './ambient.ts';
+import type { Probe } from '../format/probes.ts';
+import type { Consent } from '../format/rollback.ts';
+import type { StateRequest } from '../format/state.ts';
+import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
+import { decodeValue } from '../values/index.ts';
+import { guardAmbient, within } from './ambient.ts';
 import { Commands } from './commands.ts';
+import { checkConsent, checkNothingUndone, describeKept } from './go-back.ts';
 import { Parts } from './parts.ts';
-import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';
+import { answerProbe, timerProbes } from './probes.ts';
+import { answerQuery, checkTimers, describe } from './queries.ts';
+import { statePage } from './state-pages.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
 export class TypedMachine implements StateMachine {
-  readonly requiredServices = ['logs', 'queries', 'timers'];
+  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
+  readonly #counts: CallCounts;
   readonly #logs: StateMachine;
   /** Since `report`. No part of the state. */
   #hasApplied = false;
 
   constructor(definition: CheckedDefinition) {
     guardAmbient();
-    allowCloningDrafts();
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);
+    this.#counts = new CallCounts(definition);
     this.#logs = namedLogsOf(this.#parts.logs);
   }
 
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
     if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
+    if (kind === TYPED_COMMAND.expire)
+      return void this.#parts.kept.expire(context.timestampMillis, this.#parts.logs.isHeld);
+    if (kind === TYPED_COMMAND.retryTimers || kind === TYPED_COMMAND.dropTimers) {
+      const dueMillis = kind === TYPED_COMMAND.retryTimers ? context.timestampMillis : null;
+      return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
+    }
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
     const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
@@ -52,7 +73,9 @@ export class TypedMachine implements StateMachine {
     return within(entry, () => {
       if (!this.#parts.logs.isHeld) this.#commands.fireDue(entry);
       if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
-      return encodeOutcomes(this.#commands.call(calls, entry));
+      const outcomes = this.#commands.call(calls, entry);
+      this.#counts.add(calls, outcomes);
+      return encodeOutcomes(outcomes);
     });
   }
 
@@ -67,23 +90,26 @@ export class TypedMachine implements StateMachine {
 
   skipped(entry: EntryContext): void {
     this.#hasApplied = true;
-    if (!this.#parts.logs.isHeld) this.#commands.skipped(entry);
+    if (!this.#parts.logs.isHeld) this.#parts.timers.skipped(entry.timestampMillis);
   }
 
   read(query: Uint8Array): Uint8Array {
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
-    const outcomes = within('a query', () => this.#answer(query));
-    const hasPassed = query[0] === TYPED_QUERY.check && outcomes.every(({ status }) => status === OUTCOME.returned);
-    return hasPassed ? ALL_PASSED : encodeOutcomes(outcomes);
+    if (query[0] === TYPED_QUERY.failedTimers) return this.#parts.timers.failedPage(FAILED_QUERY.decode(query));
+    return encodeOutcomes(within('a query', () => this.#answer(query)));
   }
 
   snapshot(): Iterable<Uint8Array> {
     return this.#parts.snapshot();
   }
 
-  restore(pieces: Iterable<Uint8Array>): void {
-    this.#parts.restore(pieces);
+  restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
+    this.#parts.restore(pieces, change);
     this.#hasApplied = true;
+  }
+
+  comparable(result: Uint8Array, command: Uint8Array): Uint8Array {
+    return command[0] === TYPED_COMMAND.calls ? withoutMessages(result) : result;
   }
 
   digest(): string {
@@ -95,11 +121,12 @@ export class TypedMachine implements StateMachine {
     const changed = logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
     const figures = logs.isHeld ? { ...timers.figures, nextMillis: null } : timers.figures;
-    const unresolved = this.#commands.unresolvedTimers;
     return {
+      commands: this.#counts.report,
       logs: logs.reportOf(changed),
       queries: changed !== null,
-      timers: unresolved === 0 ? figures : { ...figures, unresolved },
+      rollback: this.#parts.kept.figures(logs.isHeld),
+      timers: timers.mustWait ? { ...figures, mustWait: true } : figures,
     };
   }
 
@@ -110,12 +137,25 @@ export class TypedMachine implements StateMachine {
         if (call === undefined || others.length > 0) throw new Error('a query has one call');
         return [answerQuery(this.#definition, this.#parts, call)];
       }
-      case TYPED_QUERY.check:
-        return checkCalls(this.#definition, this.#parts, decodeCalls(query));
-      case TYPED_QUERY.fit:
-        checkTimers(this.#definition, this.#parts);
-        checkFields(this.#definition, this.#parts);
+      case TYPED_QUERY.rollback:
+        return [describeKept(this.#definition, this.#parts.kept)];
+      case TYPED_QUERY.consent:
+        checkConsent(this.#parts.kept, decodeValue(query.subarray(1)) as Consent);
+        this.#parts.events.checkLogs();
+        if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);
         return [];
+      case TYPED_QUERY.fit:
+        checkNothingUndone(this.#parts.kept);
+        this.#parts.events.checkLogs();
+        checkTimers(this.#definition, this.#parts);
+        if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);
+        return [];
+      case TYPED_QUERY.probe:
+        return [answerProbe(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Probe)];
+      case TYPED_QUERY.timerProbes:
+        return [timerProbes(this.#parts)];
+      case TYPED_QUERY.state:
+        return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];
       case TYPED_QUERY.describe:
         return [describe(this.#definition)];
       default:
@@ -131,20 +171,4 @@ function ofLogs<Result>(what: string, run: () => Result): Result {
   } catch (error) {
     throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
   }
-}
-
-let isInstalled = false;
-
-/** The native `structuredClone` refuses proxies. Inside a machine, it is to copy parts of the state like any other data. */
-function allowCloningDrafts(): void {
-  if (isInstalled) return;
-  isInstalled = true;
-  replace(globalThis, 'structuredClone', (self, given, original) => {
-    try {
-      return original.apply(self, given);
-    } catch (error) {
-      if ((error as Error | undefined)?.name !== 'DataCloneError') throw error;
-      return decodeValue(encodeValue(given[0], 'structuredClone: value'));
-    }
-  });
 }

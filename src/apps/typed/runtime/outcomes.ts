@@ -4,8 +4,8 @@ import { type InputIssue, MAX_ERROR_CHARACTERS, textOf } from '../../../service.
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
-import { encodeValue } from '../values/index.ts';
-import { framesOf } from './ambient.ts';
+import { encodeValue, nativeCopy } from '../values/index.ts';
+import { placeOf, refusalCount, refusalSince } from './ambient.ts';
 
 const MAX_ISSUES = 20;
 
@@ -27,14 +27,28 @@ export function validated({ schema }: Handler, name: string, input: unknown): un
     if (input === undefined) return undefined;
     throw invalid(name, [{ message: 'it takes no input; options come second, after `undefined`' }]);
   }
-  const result = schema['~standard'].validate(input);
-  // zod also answers with a promise when one of its checks has thrown.
-  if (isAbandoned(result))
-    throw new Error(
-      `the schema of ${name} is async, or has thrown; a state machine cannot wait, so make such checks before the call`,
-    );
+  const result = verdictOf(schema, name, input);
   if (result.issues !== undefined) throw invalid(name, result.issues);
-  return result.value;
+  // A default is a constant of the module, which the handler must not be able to change.
+  return nativeCopy(result.value);
+}
+
+/** What a schema says of a value. What its checks throw is thrown, even if its library catches that. */
+export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, value: unknown) {
+  const refusals = refusalCount();
+  const standard = schema['~standard'];
+  const result = standard.validate(value);
+  const isPromise = isAbandoned(result);
+  const refusal = refusalSince(refusals);
+  if (refusal !== null) throw refusal;
+  if (!isPromise) return result;
+  // zod also answers with a promise when a check has thrown. Its own method lets the error through.
+  try {
+    if (standard.vendor === 'zod') (schema as { safeParse?(value: unknown): unknown }).safeParse?.(value);
+  } catch (error) {
+    if (!/during synchronous parse/.test(textOf(error))) throw error;
+  }
+  throw new Error(`the schema of ${name} is async; a state machine cannot wait, so make such checks before the call`);
 }
 
 /** Must be called while `result` can still be read, which is within its transaction. */
@@ -63,9 +77,8 @@ export function describeThrown(thrown: unknown): string {
   try {
     // Where the stack overflows depends on the host.
     if (!types.isNativeError(thrown) || text.includes('Maximum call stack')) return text;
-    const frames = framesOf(thrown);
-    const frame = frames.find(({ isLibrary }) => !isLibrary) ?? frames[0];
-    return frame === undefined ? text : `${text} (${frame.place})`;
+    const place = placeOf(thrown);
+    return place === undefined ? text : `${text} (${place})`;
   } catch {
     return text;
   }
@@ -85,13 +98,19 @@ function bounded(value: unknown, what: string, maxBytes: number): Uint8Array {
 }
 
 function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
-  const issues: InputIssue[] = found.slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
+  const issues = issuesOf(found);
+  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${wordsOf(issues)}`, issues);
+}
+
+export function issuesOf(found: readonly SchemaIssue[]): InputIssue[] {
+  return found.slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
     message: String(message).slice(0, MAX_ERROR_CHARACTERS),
     path: Array.from(path.slice(0, MAX_ISSUES), (step) => {
       const key = typeof step === 'object' && step !== null ? step.key : step;
       return typeof key === 'number' ? key : String(key).slice(0, 100);
     }),
   }));
-  const words = issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
-  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${words.join('; ')}`, issues);
 }
+
+export const wordsOf = (issues: readonly InputIssue[]): string =>
+  issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`)).join('; ');

@@ -1,12 +1,19 @@
-/** The two services of a typed state machine besides its named logs. */
+/** The services for the queries and the timers of a typed state machine. */
 
 import { createHash } from 'node:crypto';
-import { type Caller, FULL_SHARE, randomHex, type Service, type WorkerContext } from '../../../service.ts';
+import {
+  type Caller,
+  FULL_SHARE,
+  randomHex,
+  ScriptoriumError,
+  type Service,
+  type WorkerContext,
+} from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
-import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
+import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
-import { type TimerFigures, timersStatus } from '../timers/status.ts';
+import { type TimersReport, timersStatus } from '../timers/status.ts';
 
 /** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
@@ -15,19 +22,19 @@ const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
-/** Answers the queries that need more, or less, than a linearizable read. Its report says whether the state may have changed. */
-export function queriesService(worker: Pick<WorkerContext, 'read' | 'barrier' | 'readApplied'>): Service {
+/** A probe runs a command's handler, which on the state that serves only the log may do. */
+const isForTrials = (query: Uint8Array): boolean =>
+  query[0] === TYPED_QUERY.probe || query[0] === TYPED_QUERY.timerProbes;
+const onlyForTrials = (): Error => new ScriptoriumError('BAD_OPTION', 'only the trial of a deploy asks this query');
+
+/** Answers watched queries. Its report says whether the state may have changed. */
+export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
-  // Inputs that pass are checked again when they are applied, so they need no quorum here. A refusal is final, so it must not
-  // come from code that a deploy has replaced.
-  const check = async (query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> => {
-    const answer = await worker.readApplied(query);
-    return haveAllPassed(answer) ? answer : await worker.read(query, timeoutMillis);
-  };
   return {
     read(query, caller) {
+      if (isForTrials(query)) return Promise.reject(onlyForTrials());
       if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
-      return query[0] === TYPED_QUERY.check ? check(query, caller.timeoutMillis) : null;
+      return null;
     },
     applied(hasChanged) {
       if (hasChanged === true) watched.applied();
@@ -41,7 +48,7 @@ export function queriesService(worker: Pick<WorkerContext, 'read' | 'barrier' | 
  * entries for one timer, do no harm.
  */
 export function timersService(worker: WorkerContext): Service {
-  let timers: TimerFigures | undefined;
+  let timers: TimersReport | undefined;
   let hasBacklog = false;
   let failure: string | null = null;
   const fire = async (): Promise<void> => {
@@ -55,9 +62,10 @@ export function timersService(worker: WorkerContext): Service {
     failure = null;
   };
   return {
-    applied(report: TimerFigures | undefined) {
+    applied(report: TimersReport | undefined) {
       timers = report;
-      worker.wakeAt(timers?.nextMillis ?? null);
+      // The entry that commits a pack brings the next report.
+      worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>
       fire().catch((error: Error) => {
@@ -66,9 +74,11 @@ export function timersService(worker: WorkerContext): Service {
       }),
     status() {
       if (timers === undefined) return undefined;
-      const { nextMillis } = timers;
+      const { mustWait, ...figures } = timers;
+      const { nextMillis } = figures;
+      const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
       const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null }, worker.isLeader());
+      return timersStatus({ ...figures, lateMillis, firingError: lateMillis > 0 ? why : null }, worker.isLeader());
     },
   };
 }
@@ -134,6 +144,7 @@ class WatchedQueries {
 
   /** Linearizable, so a caller that asks one request after the other never goes back in time, whichever workers answer. */
   async read({ query, knownHash, waitMillis }: WatchRequest, caller: Caller): Promise<Uint8Array> {
+    if (isForTrials(query)) throw onlyForTrials();
     const key = hashOf(query);
     let shared: SharedQuery | undefined;
     try {

@@ -1,4 +1,5 @@
 /** Pending timers in the order in which they fire: by due time, then in the order in which they were set. */
+import { latin1Of } from '../values/text.ts';
 
 export interface Timer {
   /** Null for a timer that cannot be cancelled. */
@@ -9,11 +10,41 @@ export interface Timer {
   readonly command: string;
   /** An encoded value. */
   readonly input: Uint8Array;
+  /** Null unless it has thrown. */
+  readonly failure: Failure | null;
 }
 
-export interface QueuedTimer extends Timer {
+interface Failure {
+  readonly attempts: number;
+  /** It is in no queue, and waits for an operator. */
+  readonly isGivenUp: boolean;
+  /** Snapshots keep it, but no digest or result may depend on it: versions of Node.js word their errors differently. */
+  readonly error: string;
+}
+
+export class QueuedTimer implements Timer {
+  readonly id: string | null;
+  readonly dueMillis: number;
+  readonly sequence: number;
+  readonly command: string;
+  readonly failure: Timer['failure'];
+  /** The input in Latin-1: a short string needs a fraction of the memory of a Uint8Array. */
+  readonly inputText: string;
   /** In the heap, so that a cancelled timer leaves at once and takes no memory. */
-  position: number;
+  position = 0;
+
+  constructor(timer: Timer, dueMillis = timer.dueMillis, failure = timer.failure) {
+    this.id = timer.id;
+    this.dueMillis = dueMillis;
+    this.sequence = timer.sequence;
+    this.command = timer.command;
+    this.failure = failure;
+    this.inputText = latin1Of(timer.input);
+  }
+
+  get input(): Uint8Array {
+    return Buffer.from(this.inputText, 'latin1');
+  }
 }
 
 const isBefore = (one: Timer, other: Timer): boolean =>

@@ -1,16 +1,16 @@
 /** What a worker reports of the timers of a typed state machine. It quotes errors of users' code. */
-import { formatCount, formatCounted, formatSpan, type ServiceStatus } from '../../../service.ts';
+import { formatCount, formatCounted, formatSpan, type ServiceStatus, type StatusTile } from '../../../service.ts';
 
 /** The timers of a typed state machine. */
 export interface TimerFigures {
   readonly pending: number;
   /** When the next one is due, in milliseconds since 1970 by the log's clock. Null also while a restore holds them. */
   readonly nextMillis: number | null;
-  /** How many have ever failed. The named log `failed-timers` has them. */
+  /** How many attempts have ever failed. */
   readonly failed: number;
-  /** How many of them nobody has trimmed from that log yet; absent if none. */
+  /** How many timers have thrown at their last attempt, whether they are still tried again or not; absent if none. */
   readonly unresolved?: number;
-  /** Command and error of the last failure; null if this worker has applied none since its snapshot. */
+  /** Command and error of the last failure; null if there was none. */
   readonly lastFailure: string | null;
 }
 
@@ -21,11 +21,15 @@ export interface TimersStatus extends TimerFigures {
   readonly firingError: string | null;
 }
 
+/** What the state machine tells its service. `mustWait`: no timer fires until records of named logs are packed. */
+export type TimersReport = TimerFigures & { readonly mustWait?: true };
+
 const LATE_MILLIS = 10_000;
 
 /** All workers have the same timers, so only the one that `leads` reports those that have failed. */
 export const timersStatus = (timers: TimersStatus, leads = true): ServiceStatus => ({
   figures: timers,
+  tiles: [tileOf(timers)],
   findings: [
     {
       code: 'late-timers',
@@ -42,18 +46,30 @@ export const timersStatus = (timers: TimersStatus, leads = true): ServiceStatus 
       scope: 'cluster',
       what: leads && timers.unresolved !== undefined ? `${formatCounted(timers.unresolved, 'timer')} failed` : null,
       detail: timers.lastFailure ?? undefined,
-      costs: 'their work was not done, and one that sets itself again has ended',
-      remedy:
-        'see them with `log read failed-timers`, mend the cause, set them again, and empty that log with `log trim`',
+      costs: 'their work is not done, and one that sets itself again stands still',
+      remedy: 'see them with `timers failed`, mend the cause, and run `timers retry`, or `timers drop`',
     },
   ],
-  lines: timers.pending + timers.failed === 0 ? [] : [describe(timers)],
+  lines: timers.pending + (timers.unresolved ?? 0) === 0 ? [] : [describe(timers)],
 });
 
-function describe({ pending, nextMillis, failed, lastFailure }: TimersStatus): string {
+function describe({ pending, nextMillis, unresolved, lastFailure }: TimersStatus): string {
   const parts = [formatCounted(pending, 'pending timer')];
   if (nextMillis !== null) parts.push(`next at ${new Date(nextMillis).toISOString()}`);
-  if (failed > 0) parts.push(`${formatCount(failed)} FAILED, see the named log failed-timers`);
-  if (lastFailure !== null) parts.push(`last in ${lastFailure}`);
+  if (unresolved !== undefined)
+    parts.push(`${formatCount(unresolved)} FAILED, see \`timers failed\``, `last in ${lastFailure}`);
   return parts.join('; ');
+}
+
+function tileOf({ pending, unresolved, lateMillis }: TimersStatus): StatusTile {
+  const troubles = [
+    ...(unresolved === undefined ? [] : [`${formatCount(unresolved)} failed`]),
+    ...(lateMillis < LATE_MILLIS ? [] : [`late by ${formatSpan(lateMillis)}`]),
+  ];
+  return {
+    label: 'Pending timers',
+    value: formatCount(pending),
+    note: troubles.join(', ') || 'none is failing or late',
+    health: troubles.length === 0 ? 'good' : 'warning',
+  };
 }

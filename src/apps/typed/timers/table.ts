@@ -1,7 +1,7 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
-import { FIRED, HEAD, TIMER } from './format.ts';
-import { type QueuedTimer, type Timer, TimerQueue } from './queue.ts';
+import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
+import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerFigures } from './status.ts';
 
 /** All that an entry fires shares the time limit of one command. */
@@ -9,33 +9,47 @@ export const MAX_FIRED_PER_ENTRY = 100;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
 const MAX_ID_LENGTH = 1024;
 const MAX_MESSAGE_LENGTH = 500;
+/** The pause doubles, so the last attempt comes 511 s after the first. */
+const MAX_ATTEMPTS = 10;
+const FIRST_PAUSE_MILLIS = 1000;
+const LISTED = { timers: 400, inputBytes: 64 * 1024, bytes: 1024 * 1024 };
 const PIECE_BYTES = 256 * 1024;
 
 export class TimerTable {
   readonly #queue = new TimerQueue();
   readonly #byId = new Map<string, QueuedTimer>();
+  /** Those whose last attempt has failed, by their sequence. */
+  readonly #unresolved = new Map<number, QueuedTimer>();
+  readonly #mayFire: () => boolean;
   #set = 0;
   #failed = 0;
   /** So many of the next timers fire one to an entry, because an entry that fired several had to be skipped. */
   #suspects = 0;
-  /** Not part of the state: versions of Node.js word their errors differently. */
+  /** Not in the digest: versions of Node.js word their errors differently. */
   #lastFailure: string | null = null;
-  /** Of the hashes of all pending timers. */
+  /** Of the hashes of all timers. */
   #sum = 0;
   /**
    * What the running command has set, or cancelled (null), by id or else by sequence. Only `commit` touches the queue, which
    * a stack that overflows within the command could leave half sorted.
    */
-  readonly #changes = new Map<string | number, QueuedTimer | null>();
+  #changes = new Map<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
-  get failed(): number {
-    return this.#failed;
+  /** No timer fires unless `mayFire`, which must depend on the state alone. */
+  constructor(mayFire = () => true) {
+    this.#mayFire = mayFire;
   }
 
   get figures(): TimerFigures {
     const nextMillis = this.#queue.first?.dueMillis ?? null;
-    return { pending: this.#queue.size, nextMillis, failed: this.#failed, lastFailure: this.#lastFailure };
+    const figures = { pending: this.#queue.size, nextMillis, failed: this.#failed, lastFailure: this.#lastFailure };
+    const unresolved = this.#unresolved.size;
+    return unresolved === 0 ? figures : { unresolved, ...figures };
+  }
+
+  get mustWait(): boolean {
+    return !this.#mayFire();
   }
 
   /** Replaces a pending timer with the same id. A delay below 0 counts as 0, so that `deadline - now` is always right. */
@@ -45,7 +59,10 @@ export class TimerTable {
     if (id !== undefined) this.cancel(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
     const sequence = this.#set + this.#setByCommand++;
-    this.#changes.set(id ?? sequence, queued({ id: id ?? null, dueMillis, sequence, command, input }));
+    this.#changes.set(
+      id ?? sequence,
+      new QueuedTimer({ id: id ?? null, dueMillis, sequence, command, input, failure: null }),
+    );
   }
 
   /** Returns whether such a timer was pending. */
@@ -70,51 +87,98 @@ export class TimerTable {
   }
 
   rollBack(): void {
-    this.#changes.clear();
+    this.#changes = new Map(); // `clear` would allocate in the old generation
     this.#setByCommand = 0;
   }
 
   /**
-   * Called before the commands of an entry. `run` runs a timer's command, and throws what that throws; the timer is gone
-   * either way. Timers that are set meanwhile wait for the next entry, so a chain without delays keeps nobody waiting.
+   * Called before the commands of an entry. `run` runs a timer's command, and throws what that throws; the timer is then
+   * tried again later. Timers that are set meanwhile wait for the next entry, so a chain without delays keeps nobody waiting.
    */
-  fireDue(nowMillis: number, run: (timer: Timer) => void, failed: (timer: Timer, error: unknown) => void): void {
+  fireDue(nowMillis: number, run: (timer: Timer) => void): void {
     const setBefore = this.#set;
     for (let left = this.#suspects > 0 ? 1 : MAX_FIRED_PER_ENTRY; left > 0; left--) {
-      const timer = this.#queue.first;
-      if (timer === undefined || timer.dueMillis > nowMillis || timer.sequence >= setBefore) return;
-      this.#remove(timer);
-      if (this.#suspects > 0) this.#suspects--;
+      const timer = this.#takeDue(nowMillis, setBefore);
+      if (timer === null) return;
       try {
         run(timer);
         this.commit();
       } catch (error) {
         this.rollBack();
-        this.#failed++;
-        const why = error instanceof Error ? error.message : 'it threw something that is no Error';
-        this.#lastFailure = `${timer.command}: ${why}`.slice(0, MAX_MESSAGE_LENGTH);
-        failed(timer, error);
+        this.#fail(timer, error instanceof Error ? error.message : 'it threw something that is no Error', nowMillis);
       }
     }
   }
 
-  /** In the order in which they fire. */
+  #takeDue(nowMillis: number, setBefore: number): Timer | null {
+    const timer = this.#queue.first;
+    if (timer === undefined || timer.dueMillis > nowMillis || timer.sequence >= setBefore) return null;
+    if (this.mustWait) return null;
+    this.#remove(timer);
+    if (this.#suspects > 0) this.#suspects--;
+    return timer;
+  }
+
+  /** The timer keeps its id, so that a command which cancels or replaces it is never followed by a stale attempt. */
+  #fail(timer: Timer, why: string, nowMillis: number, maxAttempts = MAX_ATTEMPTS): void {
+    const attempts = (timer.failure?.attempts ?? 0) + 1;
+    const failure = { attempts, isGivenUp: attempts >= maxAttempts, error: why.slice(0, MAX_MESSAGE_LENGTH) };
+    const pauseMillis = failure.isGivenUp ? 0 : FIRST_PAUSE_MILLIS << (attempts - 1);
+    this.#add(new QueuedTimer(timer, nowMillis + pauseMillis, failure));
+    this.#failed++;
+    this.#lastFailure = `${timer.command}: ${failure.error}`;
+  }
+
+  /** Makes failed timers due at `dueMillis`, or drops them if that is null. Returns how many there were. */
+  resolve(sequences: readonly number[], dueMillis: number | null): number {
+    const found = [...new Set(sequences)].flatMap((sequence) => this.#unresolved.get(sequence) ?? []);
+    for (const timer of found) {
+      this.#remove(timer);
+      if (dueMillis === null) continue;
+      this.#add(new QueuedTimer(timer, dueMillis, { ...timer.failure!, isGivenUp: false }));
+    }
+    return found.length;
+  }
+
+  /** The answer to a `FAILED_QUERY`. */
+  failedPage(from: number): Uint8Array {
+    const timers: Timer[] = [];
+    let bytes = 0;
+    for (const timer of this.#unresolvedFrom(from)) {
+      const input = timer.input.length > LISTED.inputBytes ? new Uint8Array(0) : timer.input;
+      bytes += input.length;
+      if (timers.push({ ...timer, input }) === LISTED.timers || bytes > LISTED.bytes) break;
+    }
+    return FAILED_PAGE.encode({ lastFailure: this.#lastFailure, timers });
+  }
+
+  #unresolvedFrom(from: number): Timer[] {
+    const timers = [...this.#unresolved.values()].filter(({ sequence }) => sequence >= from);
+    return timers.sort((one, other) => one.sequence - other.sequence);
+  }
+
+  /** All that may yet fire: in the order in which they do, and then those that were given up. */
   pending(): readonly Timer[] {
-    return this.#queue.sorted();
+    return this.#queue.sorted().concat(this.#unresolvedFrom(0).filter(isGivenUp));
   }
 
   /**
    * Called for an entry that has ended the state machine, and was skipped. If a timer did that, it would do it again in every
-   * later entry. So the due ones now fire one by one, and one whose entry is skipped too has failed.
+   * later entry. So the due ones now fire one by one, and one whose entry is skipped too is given up.
    */
-  skipped(nowMillis: number, failed: (timer: Timer, error: unknown) => void): void {
-    if (this.#suspects > 0) this.fireDue(nowMillis, giveUp, failed);
-    else this.#suspects = Math.min(MAX_FIRED_PER_ENTRY, this.#queue.countDue(nowMillis));
+  skipped(nowMillis: number): void {
+    if (this.#suspects === 0) {
+      if (!this.mustWait) this.#suspects = Math.min(MAX_FIRED_PER_ENTRY, this.#queue.countDue(nowMillis));
+      return;
+    }
+    const timer = this.#takeDue(nowMillis, this.#set);
+    if (timer !== null) this.#fail(timer, SKIPPED, nowMillis, 1);
   }
 
   /** The result of a `FIRE_TIMERS` command. */
   fired(nowMillis: number): Uint8Array {
-    return FIRED.encode({ nowMillis, nextMillis: this.#queue.first?.dueMillis ?? null });
+    const { nextMillis, failed } = this.figures;
+    return FIRED.encode({ nowMillis, nextMillis, failed, mustWait: this.mustWait });
   }
 
   /** 8 characters. */
@@ -123,9 +187,11 @@ export class TimerTable {
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    yield HEAD.encode({ set: this.#set, failed: this.#failed, pending: this.#queue.size, suspects: this.#suspects });
+    const timers = this.pending();
+    const { failed, lastFailure } = this.figures;
+    yield HEAD.encode({ set: this.#set, failed, count: timers.length, suspects: this.#suspects, lastFailure });
     let writer = new ByteWriter(1024);
-    for (const timer of this.#queue.sorted()) {
+    for (const timer of timers) {
       TIMER.write(writer, timer);
       if (writer.length < PIECE_BYTES) continue;
       yield writer.written();
@@ -141,38 +207,29 @@ export class TimerTable {
       if (done === true) throw new Error('the snapshot ends within its timers');
       return value;
     };
-    const { set, failed, pending, suspects } = HEAD.decode(next());
-    [this.#set, this.#failed, this.#suspects] = [set, failed, suspects];
-    while (this.#queue.size < pending)
-      for (const reader = new ByteReader(next()); !reader.isAtEnd; ) this.#add(queued(TIMER.read(reader)));
+    const { set, failed, count, suspects, lastFailure } = HEAD.decode(next());
+    [this.#set, this.#failed, this.#suspects, this.#lastFailure] = [set, failed, suspects, lastFailure];
+    for (let left = count; left > 0; )
+      for (const reader = new ByteReader(next()); !reader.isAtEnd; left--)
+        this.#add(new QueuedTimer(TIMER.read(reader)));
   }
 
   #add(timer: QueuedTimer): void {
-    this.#queue.add(timer);
+    if (!isGivenUp(timer)) this.#queue.add(timer);
+    if (timer.failure !== null) this.#unresolved.set(timer.sequence, timer);
     if (timer.id !== null) this.#byId.set(timer.id, timer);
     this.#sum = (this.#sum + hashOf(timer)) | 0;
   }
 
   #remove(timer: QueuedTimer): void {
-    this.#queue.remove(timer);
+    if (!isGivenUp(timer)) this.#queue.remove(timer);
+    if (timer.failure !== null) this.#unresolved.delete(timer.sequence);
     if (timer.id !== null) this.#byId.delete(timer.id);
     this.#sum = (this.#sum - hashOf(timer)) | 0;
   }
 }
 
-function giveUp(): never {
-  throw new Error('it ended the state machine, and an operator had it skipped');
-}
-
-/** Copies the input, which may be a view of a large or reused buffer. */
-const queued = ({ id, dueMillis, sequence, command, input }: Timer): QueuedTimer => ({
-  id,
-  dueMillis,
-  sequence,
-  command,
-  input: new Uint8Array(input),
-  position: 0,
-});
+const isGivenUp = ({ failure }: Timer): boolean => failure?.isGivenUp === true;
 
 /** A step of FNV-1a, with the high bits folded back in because hashes are added up. */
 function mix(hash: number, value: number): number {
@@ -180,12 +237,14 @@ function mix(hash: number, value: number): number {
   return product ^ (product >>> 15);
 }
 
-function hashOf({ id, dueMillis, sequence, command, input }: Timer): number {
-  let hash = mix(mix(mix(0x811c_9dc5, dueMillis), dueMillis / 2 ** 32), sequence);
-  for (const text of [command, id ?? '']) {
-    hash = mix(hash, text.length);
-    for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
-  }
-  for (const byte of input) hash = mix(hash, byte);
+function mixText(before: number, text: string): number {
+  let hash = mix(before, text.length);
+  for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
   return hash;
+}
+
+function hashOf({ id, dueMillis, sequence, command, inputText, failure }: QueuedTimer): number {
+  const ofNumbers = mix(mix(mix(0x811c_9dc5, dueMillis), dueMillis / 2 ** 32), sequence);
+  const hash = mixText(mixText(mixText(ofNumbers, command), id ?? ''), inputText);
+  return failure === null ? hash : mix(mix(hash, failure.attempts), Number(failure.isGivenUp));
 }

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { keepShape } from '../../../service.ts';
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,
@@ -9,6 +10,7 @@ import {
   TAG,
 } from './format.ts';
 import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
+import { nameAt, SHORT_TEXT, shortAsciiAt } from './text.ts';
 
 const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
 const FLOAT = new DataView(new ArrayBuffer(8));
@@ -39,25 +41,27 @@ export class ValueReader {
 
   value(depth = 0): unknown {
     const tag = this.#tag();
-    if (tag < TAG.date || tag > TAG.set) return this.#primitive(tag);
+    if (tag < TAG.date || tag > TAG.buffer) return this.#primitive(tag);
     if (--this.#objectsLeft < 0) throw malformed('too many objects');
     if (tag === TAG.date) return this.#date();
     if (tag === TAG.bytes) return new Uint8Array(this.#sized());
+    if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
     if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
     const count = this.#count();
     if (count > MAX_ENTRIES) throw malformed('too many entries');
-    if (tag === TAG.object) return this.#object(count, depth + 1);
+    if (tag === TAG.object) return this.#object({}, count, depth + 1);
+    if (tag === TAG.dictionary) return this.#object(Object.create(null), count, depth + 1);
     if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
     const items: unknown[] = [];
     while (items.length < count) items.push(this.value(depth + 1));
     return items;
   }
 
-  #object(count: number, depth: number): object {
-    const object: Record<string, unknown> = {};
+  #object(object: Record<string, unknown>, count: number, depth: number): object {
     let lastIndex = -1;
     for (let done = 0; done < count; done++) {
-      const key = this.#primitive(this.#tag());
+      const tag = this.#tag();
+      const key = tag === TAG.utf8 ? this.#utf8(true) : this.#primitive(tag);
       if (typeof key !== 'string') throw malformed('a key that is no string');
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
@@ -110,7 +114,7 @@ export class ValueReader {
         return value;
       }
       case TAG.utf8:
-        return this.#utf8();
+        return this.#utf8(false);
       case TAG.utf16: {
         const bytes = this.#sized();
         const text = bytes.toString('utf16le');
@@ -129,17 +133,13 @@ export class ValueReader {
     }
   }
 
-  #utf8(): string {
+  #utf8(isName: boolean): string {
     const start = this.#at;
     const length = this.#byte();
-    // For a short ASCII text, this loop is faster than a call into Node.js.
-    if (length <= 12) {
-      let text = '';
-      for (let code = 0; text.length < length; text += String.fromCharCode(code)) {
-        code = this.#byte();
-        if (code > 127) break;
-      }
-      if (text.length === length) return text;
+    if (length <= SHORT_TEXT && length <= this.#bytes.length - this.#at) {
+      const text = isName ? nameAt(this.#bytes, this.#at, length) : shortAsciiAt(this.#bytes, this.#at, length);
+      this.#at += length;
+      if (text !== undefined) return text;
     }
     this.#at = start;
     const bytes = this.#sized();
@@ -179,6 +179,7 @@ export class ValueReader {
   }
 
   #tag(): number {
+    if (this.#at < this.#bytes.length) return this.#bytes[this.#at++]!;
     this.#hasMore();
     return this.#byte();
   }
@@ -198,6 +199,8 @@ export class ValueReader {
     return true;
   }
 }
+
+keepShape(new ValueReader(new Uint8Array(0), 0));
 
 /** The value that `encodeValue` was given, as new native objects. For any other bytes it throws `MalformedValue`. */
 export function decodeValue(bytes: Uint8Array): unknown {

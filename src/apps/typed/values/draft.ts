@@ -4,7 +4,7 @@
  * node's hash until the commit has settled what the slot holds by then.
  */
 
-import { inspect } from 'node:util';
+import { inspect, types } from 'node:util';
 import { UnstorableValue } from './format.ts';
 import { notData, stepTo } from './kinds.ts';
 import type { Container, Stored } from './nodes.ts';
@@ -27,10 +27,17 @@ export function emptyTarget<T extends object>(target: T): T {
     configurable: true,
     value(this: object) {
       if (Array.isArray(this)) return this.slice();
+      if (Object.getPrototypeOf(this) === null) return Object.assign(Object.create(null), this);
       return this instanceof Map ? new Map(this) : this instanceof Set ? new Set(this) : { ...this };
     },
   });
 }
+
+/** The property by which a proxy gives away its draft. */
+export const DRAFT = Symbol('draft');
+
+export const draftOf = (value: unknown): Draft | undefined =>
+  types.isProxy(value) ? (value as { [DRAFT]?: Draft })[DRAFT] : undefined;
 
 export abstract class Draft<Node extends Container = Container> implements ProxyHandler<object> {
   readonly proxy: object;
@@ -38,6 +45,8 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   readonly depth: number;
   /** How far the commit has come with it. */
   phase: 'open' | 'settling' | 'settled' = 'open';
+  /** Whether `Object.freeze` was called on it, which holds until the transaction ends. */
+  isFrozen = false;
   protected readonly scope: Scope;
   readonly #node: Node;
   readonly #parent: Draft | undefined;
@@ -81,6 +90,7 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
 
   protected get writableNode(): Node {
     const { node } = this;
+    if (this.isFrozen) throw new TypeError(`${this.path} cannot be changed: it was frozen earlier in this call`);
     if (this.scope.writable) return node;
     throw readOnly(this.path);
   }
@@ -112,7 +122,7 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   }
 
   preventExtensions(): boolean {
-    throw new TypeError(`${this.path} cannot be frozen or sealed: a snapshot would not keep that`);
+    throw new TypeError(`${this.path} cannot be sealed: a snapshot would not keep that`);
   }
 }
 

@@ -9,10 +9,9 @@ import {
 } from './format.ts';
 import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
 import { Container, Leaf } from './nodes.ts';
+import { pooled, SHORT_TEXT } from './text.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
-/** Up to this length, a loop copies ASCII faster than a call into Node.js does, and the length takes one byte. */
-const SHORT_TEXT = 64;
 const NAN = Buffer.from('000000000000f87f', 'hex');
 
 /** Writes the parts of the value format into a buffer that grows. */
@@ -28,7 +27,7 @@ export class ValueWriter {
   /** Returns a copy of what was written, and starts anew. */
   take(): Uint8Array {
     const { length } = this;
-    const taken = new Uint8Array(length);
+    const taken = pooled(length);
     if (length > SHORT_TEXT) this.#bytes.copy(taken, 0, 0, length);
     else for (let at = 0; at < length; at++) taken[at] = this.#bytes[at]!;
     this.length = 0;
@@ -61,7 +60,7 @@ export class ValueWriter {
 
   leaf(value: Date | Uint8Array): void {
     if (value instanceof Uint8Array) {
-      this.head(TAG.bytes, value.length);
+      this.head(Buffer.isBuffer(value) ? TAG.buffer : TAG.bytes, value.length);
       const at = this.#reserve(value.length);
       this.#bytes.set(value, at);
     } else this.#float(TAG.date, value.getTime());

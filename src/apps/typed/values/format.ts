@@ -19,6 +19,8 @@ export const TAG = {
   object: 13,
   map: 14,
   set: 15,
+  dictionary: 16,
+  buffer: 17,
 } as const;
 
 /** The size of one encoded value. A snapshot has no such limit. */

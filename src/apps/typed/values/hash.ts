@@ -26,7 +26,18 @@ function mix(word: number): void {
 function mixText(type: number, text: string): void {
   mix(type);
   mix(text.length);
-  for (let at = 0; at < text.length; at++) mix(text.charCodeAt(at));
+  // This is `mix` for each character, with the halves in registers.
+  let upper = high | 0;
+  let lower = low | 0;
+  for (let at = 0; at < text.length; at++) {
+    upper = Math.imul(upper ^ text.charCodeAt(at), 0x85ebca6b);
+    upper ^= upper >>> 15;
+    lower = Math.imul((lower + upper) | 0, 0xc2b2ae35);
+    lower ^= lower >>> 13;
+    upper = (upper + lower) | 0;
+  }
+  high = upper;
+  low = lower;
 }
 
 function mixValue(value: Primitive | Hashed): void {
@@ -70,11 +81,22 @@ export function addTerm(sum: Hashed, sign: 1 | -1, term: number, left: Primitive
 
 export function addBytes(sum: Hashed, bytes: Uint8Array): void {
   start(TERM.bytes);
+  mixBytes(bytes);
+  finish(sum, 1);
+}
+
+/** A 32-bit checksum of all that `before` stands for, followed by `bytes`. */
+export function chained(before: number, bytes: Uint8Array): number {
+  start(before);
+  mixBytes(bytes);
+  return low >>> 0;
+}
+
+function mixBytes(bytes: Uint8Array): void {
   mix(bytes.length);
   for (let at = 0; at < bytes.length; at += 4) {
     mix(bytes[at]! | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24));
   }
-  finish(sum, 1);
 }
 
 /**

@@ -1,11 +1,17 @@
 /** What plain data is. Encoder and store both ask here, so they accept the same values. */
 
-import { types } from 'node:util';
+import { isDeepStrictEqual, types } from 'node:util';
 import { UnstorableValue } from './format.ts';
 
 export type Primitive = undefined | null | boolean | number | bigint | string;
-export type ContainerKind = 'object' | 'array' | 'map' | 'set';
+/** A dictionary is an object without a prototype. */
+export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
+
+/** Taken before a machine runs, within which these functions of Node.js also accept drafts. */
+const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
+
+export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind === 'dictionary';
 
 /** How many containers may lie within each other. */
 export const MAX_DEPTH = 128;
@@ -18,7 +24,7 @@ export const tooMany = () => new UnstorableValue(`has more than ${MAX_ENTRIES} e
 export const hole = () => new UnstorableValue('is a hole in an array: fill it, or remove it with splice()');
 export const notData = (what: string) =>
   new UnstorableValue(
-    `is ${what}, which cannot be stored: use primitives, plain objects, arrays, Map, Set, Date or Uint8Array`,
+    `is ${what}, which cannot be stored: use primitives, plain objects, arrays, Map, Set, Date, Uint8Array or Buffer`,
   );
 
 /** False for an object. Throws for a function or symbol. */
@@ -42,21 +48,31 @@ export function isIndex(key: string): boolean {
   return first >= 48 && first <= 57 && String(Number(key) >>> 0) === key && key !== '4294967295';
 }
 
+/** Throws for an instance of another class, and for a Date or bytes with a property. */
 export function kindOf(value: object): Kind {
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === Object.prototype || prototype === null) return 'object';
+  if (prototype === Object.prototype) return 'object';
   if (prototype === Array.prototype && Array.isArray(value)) return 'array';
-  if (prototype === Map.prototype && types.isMap(value)) return 'map';
-  if (prototype === Set.prototype && types.isSet(value)) return 'set';
-  if (prototype === Date.prototype && types.isDate(value)) return 'date';
-  if ((prototype === Uint8Array.prototype || prototype === Buffer.prototype) && types.isUint8Array(value))
+  if (prototype === null) return 'dictionary';
+  if (prototype === Map.prototype && isMap(value)) return 'map';
+  if (prototype === Set.prototype && isSet(value)) return 'set';
+  if (prototype === Date.prototype && types.isDate(value)) {
+    refuseOtherProperties(value, 'date');
+    return 'date';
+  }
+  if ((prototype === Uint8Array.prototype || prototype === Buffer.prototype) && types.isUint8Array(value)) {
+    // Listing the keys would make a string for each byte. Node's comparison looks at the other keys alone.
+    const { buffer, byteOffset, length } = value;
+    const bare = Buffer.isBuffer(value) ? Buffer.from(buffer, byteOffset, length) : value.subarray();
+    if (!isEqual(value, bare)) refuseOtherProperties(value, 'bytes');
     return 'bytes';
+  }
   throw notData(`an instance of ${prototype.constructor?.name || 'a class'}`);
 }
 
 /** How a path spells the step to `key`. */
 export function stepTo(kind: ContainerKind, key: unknown): string {
-  if (kind === 'object' && typeof key === 'string' && /^[A-Za-z_$][\w$]*$/.test(key)) return `.${key}`;
+  if (hasProperties(kind) && typeof key === 'string' && /^[A-Za-z_$][\w$]*$/.test(key)) return `.${key}`;
   const isObject = (typeof key === 'object' && key !== null) || typeof key === 'function';
   const text = typeof key === 'string' ? JSON.stringify(key) : isObject ? '…' : String(key);
   return kind === 'map' ? `.get(${text})` : kind === 'set' ? `.has(${text})` : `[${text}]`;
@@ -66,11 +82,12 @@ function dataAt(holder: object, key: string | number): unknown {
   const property = Object.getOwnPropertyDescriptor(holder, key);
   if (property === undefined) throw hole();
   if (!('value' in property)) throw notData('a getter or setter');
+  if (!property.enumerable) throw notData('a property that is not enumerable');
   return property.value;
 }
 
 export function sizeOf(container: object, kind: ContainerKind): number {
-  if (kind === 'object') return Object.keys(container).length;
+  if (hasProperties(kind)) return Object.keys(container).length;
   return kind === 'array' ? (container as unknown[]).length : (container as Set<unknown>).size;
 }
 
@@ -92,23 +109,36 @@ export function visitEntries(container: object, kind: ContainerKind, visit: Visi
         visit(checkedKey(key), entry[1]);
       }
     } else if (kind === 'set') for (key of container as Set<unknown>) visit(checkedKey(key), undefined);
-    else for (key of Object.keys(container)) visit(key as string, dataAt(container, key as string));
+    else for (key of Object.getOwnPropertyNames(container)) visit(key as string, dataAt(container, key as string));
   } catch (error) {
     throw UnstorableValue.under(stepTo(kind, key), error);
   }
   refuseOtherProperties(container, kind);
 }
 
-/** What would be lost in silence: a symbol as key, or a property on an array, Map or Set. */
-function refuseOtherProperties(container: object, kind: ContainerKind): void {
-  const name = kind === 'object' ? undefined : Object.keys(container)[kind === 'array' ? sizeOf(container, kind) : 0];
-  const key =
-    name ??
-    Object.getOwnPropertySymbols(container).find((one) => Object.prototype.propertyIsEnumerable.call(container, one));
+/** What would be lost in silence: a symbol as key, or a property on anything but an object. */
+function refuseOtherProperties(value: object, kind: Kind): void {
+  const key = otherKeyOf(value, kind);
   if (key !== undefined) throw UnstorableValue.under(stepTo('object', key), strayProperty(kind, key));
 }
 
-export function strayProperty(kind: ContainerKind, key: string | symbol): UnstorableValue {
-  if (typeof key === 'symbol') return notData('a property whose key is a symbol');
-  return notData(`a property of ${kind === 'array' ? 'an array' : kind === 'map' ? 'a Map' : 'a Set'}`);
+function otherKeyOf(value: object, kind: Kind): string | symbol | undefined {
+  if (hasProperties(kind)) return Object.getOwnPropertySymbols(value)[0];
+  const keys = Reflect.ownKeys(value);
+  // The indexes come first, and then an array's `length`.
+  if (kind === 'array') return keys[(value as unknown[]).length + 1];
+  if (kind === 'bytes') return keys[(value as Uint8Array).length];
+  return keys.find((key) => !isLock(key, Object.getOwnPropertyDescriptor(value, key)!));
+}
+
+const MUTATORS: readonly unknown[] = ['set', 'add', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
+
+/** Immer and its like freeze a Map or Set by covering the methods that change it. Being frozen is no part of a value. */
+export const isLock = (key: string | symbol, { value, enumerable }: PropertyDescriptor): boolean =>
+  MUTATORS.includes(key) && typeof value === 'function' && !enumerable;
+
+const NAMES: Partial<Record<Kind, string>> = { array: 'an array', map: 'a Map', set: 'a Set', date: 'a Date' };
+
+export function strayProperty(kind: Kind, key: string | symbol): UnstorableValue {
+  return notData(typeof key === 'symbol' ? 'a property whose key is a symbol' : `a property of ${NAMES[kind] ?? kind}`);
 }

@@ -1,4 +1,4 @@
-import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
+import { DRAFT, Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { addItem, shiftItems } from './hash.ts';
 import { hole, isIndex, MAX_ENTRIES, stepTo, strayProperty, tooMany } from './kinds.ts';
@@ -27,6 +27,7 @@ export class ListDraft extends Draft<List> {
     const index = indexOf(key);
     if (index !== undefined) return this.#read(index);
     if (key === 'shift') return () => this.#shift();
+    if (key === DRAFT) return this;
     return key === NODE ? node : Reflect.get(Array.prototype, key);
   }
 

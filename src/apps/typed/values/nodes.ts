@@ -4,7 +4,7 @@
  */
 
 import { addBytes, addItem, addTerm, type Hashed, TERM } from './hash.ts';
-import { type ContainerKind, isIndex, type Primitive } from './kinds.ts';
+import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
 
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
 export type Stored = Primitive | Leaf | List | Table;
@@ -24,6 +24,7 @@ export class Leaf implements Hashed {
     this.value = copyOf(value);
     if (this.value instanceof Uint8Array) addBytes(this, this.value);
     else addTerm(this, 1, TERM.is, 'date', this.value.getTime());
+    if (Buffer.isBuffer(value)) addTerm(this, 1, TERM.is, 'buffer', 0);
   }
 
   get changed(): boolean {
@@ -34,8 +35,12 @@ export class Leaf implements Hashed {
   }
 }
 
-export const copyOf = (value: Date | Uint8Array) =>
-  value instanceof Uint8Array ? new Uint8Array(value) : new Date(value.getTime());
+export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
+  if (!(value instanceof Uint8Array)) return new Date(value.getTime());
+  const bytes = new Uint8Array(value);
+  // Not from Node's pool, whose other content would show through `buffer`.
+  return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
+}
 
 export abstract class Container implements Hashed {
   high = 0;
@@ -87,19 +92,15 @@ export class List extends Container {
   }
 }
 
-export class Entry {
+/** No class: V8 learns that the objects of a literal live long, and then makes them where it need not move them. */
+export interface Entry {
   readonly key: Primitive;
   value: unknown;
-  previous: Entry | undefined = undefined;
-  next: Entry | undefined = undefined;
-  linked = false;
+  previous: Entry | undefined;
+  next: Entry | undefined;
+  linked: boolean;
   /** True while the running transaction has taken its term out of the table's hash. */
-  open = false;
-
-  constructor(key: Primitive, value: unknown) {
-    this.key = key;
-    this.value = value;
-  }
+  open: boolean;
 }
 
 /** Up to this size, a table is searched entry by entry, which saves most objects the memory of an index. */
@@ -142,7 +143,7 @@ export class Table extends Container {
 
   /** A new entry for `link`, which leaves the term of its value to the caller. */
   entryFor(key: Primitive, value: unknown): Entry {
-    const entry = new Entry(key, value);
+    const entry: Entry = { key, value, previous: undefined, next: undefined, linked: false, open: false };
     if (this.#isOrdered(entry)) entry.previous = this.#last;
     else entry.next = this.first;
     return entry;
@@ -191,7 +192,7 @@ export class Table extends Container {
 
   /** When an object got a key like "7" cannot be observed. Such entries are kept in front, and their order is not hashed. */
   #isOrdered(entry: Entry): boolean {
-    return this.kind !== 'object' || !isIndex(entry.key as string);
+    return !hasProperties(this.kind) || !isIndex(entry.key as string);
   }
 
   #join(left: Entry | undefined, right: Entry | undefined): void {

@@ -1,19 +1,20 @@
 /** The drafts of objects, Maps and Sets. */
 
-import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
+import { DRAFT, Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { addTerm, TERM } from './hash.ts';
-import { checkedKey, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
+import { checkedKey, isLock, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
 import { type Entry, NODE, type Stored, type Table } from './nodes.ts';
 
 const TARGET = emptyTarget({});
+const DICTIONARY_TARGET = emptyTarget(Object.create(null));
 
 abstract class TableDraft extends Draft<Table> {
   /** The open entries, and what each held before. */
   readonly #opened: { readonly entry: Entry; readonly before: unknown }[] = [];
 
   constructor(scope: Scope, node: Table, parent: Draft | undefined, key: unknown) {
-    super(TARGET, scope, node, parent, key);
+    super(node.kind === 'dictionary' ? DICTIONARY_TARGET : TARGET, scope, node, parent, key);
   }
 
   read(entry: Entry | undefined): unknown {
@@ -81,13 +82,16 @@ abstract class TableDraft extends Draft<Table> {
 }
 
 /** `__proto__` is a key like any other, so that `state.users[name].age = 3` can never write to `Object.prototype`. */
-const isInherited = (key: string | symbol) => key !== '__proto__' && key in Object.prototype;
+const isInherited = ({ kind }: Table, key: string | symbol) =>
+  kind === 'object' && key !== '__proto__' && key in Object.prototype;
 
 export class ObjectDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
     if (key === NODE) return this.node;
     const entry = this.node.find(key);
-    return entry === undefined && isInherited(key) ? Reflect.get(Object.prototype, key) : this.read(entry);
+    if (entry !== undefined) return this.read(entry);
+    if (key === DRAFT) return this;
+    return isInherited(this.node, key) ? Reflect.get(Object.prototype, key) : undefined;
   }
 
   set(_target: object, key: string | symbol, value: unknown): boolean {
@@ -102,7 +106,7 @@ export class ObjectDraft extends TableDraft {
   }
 
   has(_target: object, key: string | symbol): boolean {
-    return this.node.find(key) !== undefined || isInherited(key);
+    return this.node.find(key) !== undefined || isInherited(this.node, key);
   }
 
   ownKeys(): string[] {
@@ -114,8 +118,6 @@ export class ObjectDraft extends TableDraft {
     return entry && dataProperty(this.read(entry));
   }
 }
-
-const DRAFT = Symbol('draft');
 
 /** A Map or Set. It is a proxy, not a subclass, so that native code which would see it as empty throws instead. */
 export class CollectionDraft extends TableDraft {
@@ -130,6 +132,12 @@ export class CollectionDraft extends TableDraft {
 
   set(_target: object, key: string | symbol): boolean {
     throw UnstorableValue.under(this.path + stepTo('object', key), strayProperty(this.node.kind, key));
+  }
+
+  override defineProperty(target: object, key: string | symbol, property: PropertyDescriptor): boolean {
+    if (!isLock(key, property)) return this.set(target, key);
+    this.isFrozen = true;
+    return true;
   }
 
   has(_target: object, key: string | symbol): boolean {
@@ -227,7 +235,7 @@ function methodsLike(prototype: object, methods: Record<string | symbol, Method>
       function onDraft(this: { [DRAFT]: CollectionDraft }, first: unknown, second: unknown): unknown {
         return method(this[DRAFT], first, second);
       }
-      return [name, onDraft];
+      return [name, Object.freeze(onDraft)];
     }),
   );
 }

@@ -1,11 +1,12 @@
+import { keepShape } from '../../../service.ts';
 import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
-import { isPrimitive, MAX_DEPTH, tooDeep } from './kinds.ts';
+import { hasProperties, isPrimitive, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { ListDraft } from './list-draft.ts';
 import { Container, copyOf, Leaf, List, type Stored, type Table } from './nodes.ts';
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
-import { unwrap } from './walk.ts';
+import { checkValue, unwrap } from './walk.ts';
 
 /** One call of `transact` or `view`: the drafts and copies that it has lent, and how to undo what was done to them. */
 export class Transaction implements Scope {
@@ -40,7 +41,10 @@ export class Transaction implements Scope {
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;
-    if (value instanceof Leaf) return value.changed ? new Leaf(value.lent!) : value;
+    if (value instanceof Leaf) {
+      if (value.lent !== undefined) checkValue(value.lent);
+      return value.changed ? new Leaf(value.lent!) : value;
+    }
     const node = unwrap(value as object);
     if (!(node instanceof Container)) return build(node, depth, (child, below) => this.settle(child, below));
     const draft = this.#draftOf(node);
@@ -75,8 +79,12 @@ export class Transaction implements Scope {
     const draft =
       node instanceof List
         ? new ListDraft(this, node, parent, key)
-        : new (node.kind === 'object' ? ObjectDraft : CollectionDraft)(this, node as Table, parent, key);
+        : new (hasProperties(node.kind) ? ObjectDraft : CollectionDraft)(this, node as Table, parent, key);
     node.draftIndex = this.#drafts.push(draft) - 1;
     return draft;
   }
 }
+
+const example = new Transaction(false);
+for (const container of [{}, [], new Map()]) example.lend(copy(container, 0));
+keepShape(example);

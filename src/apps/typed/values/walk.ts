@@ -20,7 +20,8 @@ import { Container, Leaf, List, NODE, type Table } from './nodes.ts';
 
 /** The node behind a draft; any other object is returned as it is. */
 export function unwrap(value: object): object {
-  return (types.isProxy(value) && (value as { [NODE]?: Container })[NODE]) || value;
+  const node = (value as { [NODE]?: Container })[NODE];
+  return node !== undefined && types.isProxy(value) ? node : value;
 }
 
 /** Visits the entries of a native container or a node in order; a Set's have no value. */

@@ -8,6 +8,7 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
+import { dryRun, statePath } from '../../services/typed/state.ts';
 
 const options = {
   machine: filePath({
@@ -16,6 +17,8 @@ const options = {
   replay: toggle({
     description: 'The new module builds the state from the log; for old code without a working snapshot.',
   }),
+  dryRun: toggle({ description: 'Only try it on a copy of the state, and show what a typed machine makes of that.' }),
+  path: statePath({ description: 'Which part of the state --dry-run shows, as for `state`.' }),
   cluster,
   workers,
   tls,
@@ -27,9 +30,11 @@ export const swap = defineCommand({
   summary: 'replace the state machine of all workers at one place in the log',
   examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
-  async run({ machine, replay, workers: named, json: asJson, ...access }) {
+  async run({ machine, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');
     if (!existsSync(machine)) throw badOption(`--machine: there is no file ${machine}`);
+    if (isDry && replay) throw badOption('--dry-run does not go with --replay; `scriptorium replay` tries that');
+    if (path !== undefined && !isDry) throw badOption('--path needs --dry-run');
     const contacts = await readContacts(access, named);
     const { status } = await findLeader(contacts);
     if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
@@ -38,6 +43,7 @@ export const swap = defineCommand({
       throw badOption(
         `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
       );
+    if (isDry) return await dryRun(contacts, machine, path, asJson);
     const { id, machine: name } = await swapMachine(contacts, machine, replay);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
     else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);

@@ -26,7 +26,7 @@ export const skip = defineCommand({
     if (index === undefined) throw badOption('--index is needed');
     await skipEntry(await readContacts(access, named), index);
     if (asJson) printJson({ skipped: index });
-    else print(`all workers skip entry ${index}; its caller gets an error`);
+    else print(`all workers skip entry ${index}; if it is a command, its caller gets an error`);
     return EXIT.done;
   },
 });

@@ -1,4 +1,4 @@
-/** `log append | read | follow | list | trim`: named logs for pipes. Only data goes to standard output. */
+/** `log append | read | follow | list | trim | dead-letters | retry`: named logs for pipes. Only data goes to standard output. */
 
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -14,7 +14,7 @@ import { badOption, choice, integer, type Settings, text, toggle } from '../../o
 import { json } from '../../options/shared.ts';
 import { note, print, printAll, printJson } from '../../output.ts';
 import { withLogs } from './reach-logs.ts';
-import { encodeRecord, FORMATS, type Format, RecordDecoder } from './record-formats.ts';
+import { contentOf, encodeRecord, FORMATS, type Format, RecordDecoder } from './record-formats.ts';
 
 const BATCH_BYTES = 512 * 1024;
 /** What a record takes in a batch besides its bytes, at most. */
@@ -129,7 +129,7 @@ async function existing(logs: NamedLogs, name: string): Promise<NamedLog> {
   throw badOption(`there is no log ${name}, so nothing was done; \`scriptorium log list\` shows the names`);
 }
 
-/** Returns what prints a record. A record must not command a terminal, nor pass for several without a word. */
+/** Returns what prints a record. A record must not pass for several without a word. */
 function printerOf(chosen: Format): (name: string, record: LogRecord) => readonly Uint8Array[] {
   let hasWarned = chosen !== 'lines';
   return (name, record) => {
@@ -137,11 +137,15 @@ function printerOf(chosen: Format): (name: string, record: LogRecord) => readonl
       hasWarned = true;
       note(`record ${record.index} of ${name} has a line feed; --format json keeps records apart`);
     }
-    const pieces = encodeRecord(chosen, name, record);
-    if (process.stdout.isTTY !== true) return pieces;
-    const shown = Buffer.concat(pieces).toString();
-    return [Buffer.from(shown.replace(/[^\P{Cc}\n\t]/gu, '\ufffd'))];
+    return harmless(encodeRecord(chosen, name, record));
   };
+}
+
+/** A record must not command a terminal. */
+function harmless(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  if (process.stdout.isTTY !== true) return pieces;
+  const shown = Buffer.concat(pieces).toString();
+  return [Buffer.from(shown.replace(/[^\P{Cc}\n\t]/gu, '\ufffd'))];
 }
 
 const append = defineCommand({
@@ -297,6 +301,43 @@ const trim = defineCommand({
   },
 });
 
+const group = logName({ description: 'Name of the consumer group.' });
+
+const deadLetters = defineCommand({
+  parent,
+  name: 'dead-letters',
+  summary: 'print the records that a consumer group has given up, a line of JSON each',
+  examples: ['orders mail'],
+  operands: ['log', 'group'],
+  options: { log, group, ...clusterContacts },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const found = (await existing(logs, settings.log!)).group(settings.group!);
+      await printAll(
+        process.stdout,
+        () => found.deadLetters(),
+        ({ index, deliveries, bytes }) =>
+          harmless([Buffer.from(`${JSON.stringify({ index, deliveries, ...contentOf(bytes) })}\n`)]),
+      );
+    }),
+});
+
+const retry = defineCommand({
+  parent,
+  name: 'retry',
+  summary: 'send the dead letters of a consumer group back to it',
+  examples: ['orders mail'],
+  operands: ['log', 'group'],
+  options: { log, group, ...clusterContacts, json },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const retried = await (await existing(logs, settings.log!)).group(settings.group!).retryDeadLetters();
+      const rest = retried.hasMore ? '; more are left: repeat this when the group has worked on those that wait' : '';
+      if (settings.json) printJson(retried);
+      else print(`sent ${formatCounted(retried.count, 'dead letter')} back to ${settings.group}${rest}`);
+    }),
+});
+
 export const release = defineCommand({
   name: 'release',
   summary: 'let records expire and timers fire in a cluster that was restored with --hold',
@@ -310,4 +351,4 @@ export const release = defineCommand({
     }),
 });
 
-export const LOG_COMMANDS = [append, read, follow, list, trim];
+export const LOG_COMMANDS = [append, read, follow, list, trim, deadLetters, retry];

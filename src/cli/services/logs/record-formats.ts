@@ -14,6 +14,10 @@ const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, bi
 
 const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
 
+/** How JSON holds the bytes of a record. */
+export const contentOf = (bytes: Uint8Array): { text: string } | { base64: string } =>
+  isUtf8(bytes) ? { text: bufferOf(bytes).toString() } : { base64: bufferOf(bytes).toString('base64') };
+
 /** The pieces that stand for a record of the log `log`. */
 export function encodeRecord(format: Format, log: string, record: LogRecord): readonly Uint8Array[] {
   const { logId, index, timestampMillis, bytes } = record;
@@ -23,8 +27,7 @@ export function encodeRecord(format: Format, log: string, record: LogRecord): re
     length.writeUInt32LE(bytes.length);
     return [length, bytes];
   }
-  const content = isUtf8(bytes) ? { text: bufferOf(bytes).toString() } : { base64: bufferOf(bytes).toString('base64') };
-  return [Buffer.from(JSON.stringify({ log, index, logId, timestampMillis, ...content })), NEWLINE];
+  return [Buffer.from(JSON.stringify({ log, index, logId, timestampMillis, ...contentOf(bytes) })), NEWLINE];
 }
 
 /** Cuts a stream of bytes into records. Its methods yield all records before a mistake, and then throw. */

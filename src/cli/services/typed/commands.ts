@@ -10,6 +10,7 @@ import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
 import { note, print, printAll, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
+import { valueToJson } from './json.ts';
 
 const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', test: (value) => value !== '' });
 
@@ -49,26 +50,6 @@ function kindOf(machine: MachineDescription, settings: Settings<typeof options>)
     ? `the flags do not fit ${name}: --watch is for queries, --idempotency-key for commands`
     : `${machine.name} has no command or query ${name}${nearest(name, all)}`;
   throw badOption(printable(`${problem}; commands: ${commands}; queries: ${queries}`));
-}
-
-function plain(value: unknown): unknown {
-  if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
-  if (value instanceof Set) return [...value];
-  if (value instanceof Map)
-    return [...value.keys()].every((key) => typeof key === 'string') ? Object.fromEntries(value) : [...value];
-  return value;
-}
-
-/** A terminal would obey the control characters that JSON leaves as they are. */
-const escaped = (character: string): string => `\\u00${character.charCodeAt(0).toString(16)}`;
-
-/** Writes a value of a typed state machine as JSON, which has fewer kinds of values. */
-function valueToJson(value: unknown, indent = 0): string {
-  function replace(this: Record<string, unknown>, key: string, converted: unknown): unknown {
-    const original = this[key]; // a Buffer has already made an object of itself
-    return original instanceof Uint8Array ? Buffer.from(original).toString('base64') : plain(converted);
-  }
-  return JSON.stringify(value ?? null, replace, indent).replace(/[\x7f-\x9f]/g, escaped);
 }
 
 export const call = defineCommand({

@@ -61,7 +61,7 @@ export class AdminCommands implements DriverObserver {
   committed(batches: readonly Batch[]): void {
     for (const { skipped, firstIndex } of batches) {
       if (skipped === undefined) continue;
-      this.#obeySkip(skipped);
+      this.#obeySkip(skipped, firstIndex);
       this.#done(firstIndex);
     }
     // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
@@ -109,10 +109,10 @@ export class AdminCommands implements DriverObserver {
   }
 
   /** If the state machine has applied the entry, or has stopped before it, it must start again without it. */
-  #obeySkip(index: Index): void {
+  #obeySkip(index: Index, order: Index): void {
     const { poison, clock, restart } = this.#options;
-    const hasMet = poison.stuckAt === index || this.#driver.applier.handed >= index;
-    if (!poison.skip(index) || !hasMet) return;
+    const hasMet = (poison.stuckAt ?? 0) >= index || this.#driver.applier.handed >= index;
+    if (!poison.skip(index, order) || !hasMet) return;
     this.#driver.applier.discard();
     clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#driver.isStopped) return;

@@ -1,6 +1,7 @@
 /**
  * Log entries that end the state machine. If one does so again and again, the worker stops before it, but goes on to lead
- * and to store the log. An operator can have all workers skip the entry (R33).
+ * and to store the log. An operator can have all workers skip the entry (R33). The same goes for a checkpoint that this worker's
+ * state does not match.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,6 +13,9 @@ export class PoisonEntries {
   #stuckAt: Index | null = null;
   #cause = '';
   #maySkip = true;
+  #isDiverged = false;
+  /** For each skipped entry, the one that has ordered it. */
+  readonly #skippedBy = new Map<Index, Index>();
 
   get skipped(): ReadonlySet<Index> {
     return this.#skipped;
@@ -31,6 +35,24 @@ export class PoisonEntries {
     this.#stuckAt = index;
     this.#cause = cause;
     this.#maySkip = maySkip;
+    this.#isDiverged = false;
+  }
+
+  /** Stops before the checkpoint in the entry `index`. */
+  diverged(index: Index, cause: string): void {
+    this.stopBefore(index, cause);
+    this.#isDiverged = true;
+  }
+
+  /** How the state differs from the checkpoint before which this worker has stopped; null if it has stopped before none. */
+  get divergence(): string | null {
+    return this.#stuckAt !== null && this.#isDiverged ? this.#cause : null;
+  }
+
+  /** The checkpoints from a skipped entry up to its order tell of a state that was given up. */
+  voidsCheckpoint(index: Index): boolean {
+    for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
+    return false;
   }
 
   /** The state machine has come past this entry, for example by a snapshot. */
@@ -38,11 +60,12 @@ export class PoisonEntries {
     if (this.#stuckAt !== null && this.#stuckAt <= index) this.#stuckAt = null;
   }
 
-  /** Returns false if the entry was to be skipped already. */
-  skip(index: Index): boolean {
+  /** `order`: the entry that orders it. Returns false if the entry was to be skipped already. */
+  skip(index: Index, order = index + 1): boolean {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);
-    if (this.#stuckAt === index) this.#stuckAt = null;
+    this.#skippedBy.set(index, order);
+    if (this.#stuckAt === index || (this.#isDiverged && this.voidsCheckpoint(this.#stuckAt ?? 0))) this.#stuckAt = null;
     return true;
   }
 
@@ -70,6 +93,10 @@ export class PoisonEntries {
     const at = this.#stuckAt;
     if (at === null) return null;
     if (!this.#maySkip) return new ScriptoriumError('HALTED', `${WRONG_MACHINE}: ${this.#cause}`);
+    if (this.#isDiverged) {
+      const remedy = `have a worker that gives the logged answers take a snapshot, or accept other answers with \`scriptorium skip --index ${at}\``;
+      return new ScriptoriumError('HALTED', `${this.#cause}; ${remedy}`);
+    }
     const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or correct what is named here`;
     const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
     return new ScriptoriumError('HALTED', message);

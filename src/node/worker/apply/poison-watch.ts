@@ -9,6 +9,8 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
+/** A worker that differs from a checkpoint may be the last one, and the leader that has stopped has just left a snapshot. */
+const DIVERGED_POLL_MILLIS = 500;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
 
@@ -22,7 +24,8 @@ export class PoisonWatch {
 
   constructor(worker: RunningWorker) {
     this.#worker = worker;
-    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether an entry is skipped', POLL_MILLIS, () =>
+    const millis = worker.options.poison.divergence === null ? POLL_MILLIS : DIVERGED_POLL_MILLIS;
+    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether an entry is skipped', millis, () =>
       this.#poll(),
     );
   }

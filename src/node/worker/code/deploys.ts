@@ -10,7 +10,7 @@ import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
 import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { SwapStep } from '../../../wire/client-protocol.ts';
+import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
@@ -18,7 +18,7 @@ import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
-import { proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
+import { previewCode, proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -76,13 +76,19 @@ export class Deploys {
     return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
   }
 
+  async preview({ file, hash }: MachineCode, query: Uint8Array): Promise<SwapPreview> {
+    const to = { file, hash };
+    await this.#thread.library.programOf(to);
+    return await previewCode(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
+  }
+
   /** The role has changed, or entries are applied while proposals wait for the name. */
   changed(): void {
     void this.#nameMachine();
   }
 
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async swap({ file, hash }: MachineCode, step: SwapStep): Promise<void> {
+  async swap({ file, hash }: MachineCode, step: SwapStep, condition?: Uint8Array): Promise<void> {
     const { code, library } = this.#thread;
     if (step === 'try') return await this.#try({ file, hash });
     const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
@@ -93,7 +99,7 @@ export class Deploys {
     // The trial may have met this worker before it was in charge, and then nobody has looked at the old code.
     if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
     await this.#store(to);
-    await this.#order(to);
+    await this.#order(to, condition);
   }
 
   get #thread(): MachineHost {
@@ -224,13 +230,17 @@ export class Deploys {
     this.#snapshots.order(0).catch(() => {});
   }
 
-  async #order(to: MachineCode): Promise<void> {
+  /** `condition`: an operator's query, in place of that by which the code tells whether it fits the state. */
+  async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host, adminCommands } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
     try {
       // A migration may throw on what was written since the trial, and the order would then be a poison entry.
-      if (!isSameCode(from, to) && (await trialQueryOf(this.#thread, to)) !== undefined)
-        await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
+      const query = isSameCode(from, to) ? undefined : (condition ?? (await trialQueryOf(this.#thread, to)));
+      if (query !== undefined)
+        await tryOnLastState(this.#worker, this.#snapshots, to, query, (follow) => this.#holdWrites(follow)).catch(
+          notOrdered,
+        );
       await adminCommands.swap({ from, to });
     } finally {
       this.#releaseWrites();

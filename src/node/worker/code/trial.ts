@@ -5,8 +5,9 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode, Swap } from '../../../core/types.ts';
+import { MAX_PREVIEW_BYTES, type SwapPreview } from '../../../wire/client-protocol.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
-import { runtimeOf } from '../../machine/code.ts';
+import { type MachineRuntime, runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
@@ -15,6 +16,7 @@ import { NoCopy } from '../snapshots/copies.ts';
 import { answersOf, findOtherAnswer, unlessItDies } from '../snapshots/evidence.ts';
 import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
+import { RecentCommands } from './recent-commands.ts';
 
 /** New code is refused if its snapshot is this many times as large as that of the old code: it may never end. */
 const MAX_GROWTH = 10;
@@ -27,43 +29,103 @@ export async function proveOldCode(snapshots: Snapshots, to: MachineCode): Promi
   await snapshots.take().catch(blameOldCode(to));
 }
 
-/** Rejects unless `to` takes a copy of the state, requires `services`, restores its own snapshot of it, and survives the last commands. */
+/**
+ * Rejects unless `to` takes a copy of the state, requires `services`, restores its own snapshot of it, and survives the last
+ * commands. Where a runtime can tell a bug from a refusal, no recent call that has succeeded may throw either. `inspect` is
+ * shown the copy of such a state machine before and after it passes over.
+ */
 export async function tryCode(
-  { driver }: RunningWorker,
+  worker: RunningWorker,
   snapshots: Snapshots,
   to: MachineCode,
   services: readonly string[],
+  inspect?: (host: MachineHost, when: 'before' | 'after') => Promise<void>,
 ): Promise<void> {
+  const runtime = await commonRuntime(worker.host.asThread(), to);
+  const recent = runtime === null ? null : await RecentCommands.read(worker);
   const attempt = (queries: readonly Uint8Array[]): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
+      const { host } = copy;
       const before = await countBlocks(copy.blocks(), Number.POSITIVE_INFINITY);
+      const calls = { commands: recent?.commands ?? [], queries, nowMillis: copy.base?.timestampMillis ?? 0 };
+      const isProbing = runtime !== null && queries.length > 0;
+      const probes = isProbing ? await unlessItDies(runtime.probesFor(calls, (query) => answerOf(host, query))) : [];
+      if (probes === null) return false;
+      if (runtime !== null) await inspect?.(host, 'before');
       return await blameNewCode(to, async () => {
-        await takeOver(copy, to);
+        await host.replace(to, host.appliedIndex);
+        if (runtime !== null) await inspect?.(host, 'after');
+        await checkFit(host, to);
         checkRequires(copy, services);
+        for (const probe of probes) refuseFailure(runtime?.outcomesOf(probe, await answerOf(host, probe))[0]?.failure);
         if (!(await restoreOwnSnapshot(copy, to, queries, MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS))) return false;
         await copy.rehearse(copy.lastCommands());
         return true;
       });
     });
-  // No client may ever ask the empty query, so it is no fault to die of it.
-  if (!(await attempt([...driver.live.recentQueries, EMPTY_QUERY]).catch(blameOldCode(to)))) await attempt([]);
+  // No client may ever ask the empty query, or what a probe asks, so it is no fault to die of it.
+  const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
+  if (!(await attempt(queries).catch(blameOldCode(to)))) await attempt([]);
+  // It depends on the log alone, so one worker is enough.
+  if (runtime !== null && worker.driver.core.role === 'leader')
+    await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
+}
+
+/** The trial as a dry run: it resolves with its verdict, and with what the copy answers to `query` with either code. */
+export async function previewCode(
+  worker: RunningWorker,
+  snapshots: Snapshots,
+  to: MachineCode,
+  services: readonly string[],
+  query: Uint8Array,
+): Promise<SwapPreview> {
+  const answers: Record<'before' | 'after', Uint8Array | null> = { before: null, after: null };
+  try {
+    await tryCode(worker, snapshots, to, services, async (host, when) => {
+      const [answer] = await host.read([query]);
+      if (answer instanceof Uint8Array && answer.length <= MAX_PREVIEW_BYTES) answers[when] = answer;
+    });
+    return { ...answers, refusal: null };
+  } catch (error) {
+    if (isScriptoriumError(error) && error.code === 'CHANGE_REFUSED') return { ...answers, refusal: error.message };
+    throw error;
+  }
+}
+
+async function commonRuntime({ library, code }: MachineHost, to: MachineCode): Promise<MachineRuntime | null> {
+  const runtime = await runtimeOf(await library.programOf(to));
+  return runtime !== null && runtime === (await runtimeOf(await library.programOf(code))) ? runtime : null;
+}
+
+function refuseFailure(failure: string | null | undefined): void {
+  if (failure != null) throw failed(`a call that works with the running code fails: ${failure}`);
+}
+
+async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Array> {
+  const [answer] = await host.read([query]);
+  if (answer instanceof Uint8Array) return answer;
+  throw failed(answer?.message ?? 'a query has no answer');
 }
 
 /**
- * Rejects unless `to` takes over the state after the last entry of the log. `holdWrites` is called as late as can be, and
- * must see that the log ends there.
+ * Rejects unless `to` takes over the state after the last entry of the log, and answers `query`. `holdWrites` is called as
+ * late as can be, and must see that the log ends there.
  */
 export function tryOnLastState(
   worker: RunningWorker,
   snapshots: Snapshots,
   to: MachineCode,
+  query: Uint8Array,
   holdWrites: (follow: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
   return snapshots.withCopy(async (copy) => {
     const follow = async (): Promise<Index> => (await followLive(worker, copy)).index;
     await follow();
     await holdWrites(follow);
-    await blameNewCode(to, () => takeOver(copy, to));
+    await blameNewCode(to, async () => {
+      await copy.host.replace(to, copy.host.appliedIndex);
+      await answerOf(copy.host, query);
+    });
   });
 }
 
@@ -87,12 +149,9 @@ function checkRequires({ host }: Shadow, services: readonly string[]): void {
     throw failed(`it does not require the service ${dropped}, whose packs would then be neither archived nor deleted`);
 }
 
-async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
-  await host.replace(to, host.appliedIndex);
+async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
   const query = await trialQueryOf(host, to);
-  if (query === undefined) return;
-  const [answer] = await host.read([query]);
-  if (answer instanceof Error) throw failed(answer.message);
+  if (query !== undefined) await answerOf(host, query);
 }
 
 /**

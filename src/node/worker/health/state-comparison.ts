@@ -1,6 +1,6 @@
 /**
  * While this worker leads, compares checkpoints of the state with the other workers, and names in the log those whose state
- * differs. Two workers cannot know which of them is right, so both go on until an operator decides.
+ * differs. It stops nobody, and also covers the state machines of this package, which log no checkpoints.
  */
 
 import type { Logger } from '../../../base/log.ts';

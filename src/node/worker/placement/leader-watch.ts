@@ -12,7 +12,8 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
 
-export function watchLeaderZone({ options, driver, peers, followers, troubles }: RunningWorker): PeriodicTask {
+export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
+  const { options, driver, peers, followers, troubles } = worker;
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
   const successor = (it: WorkerStatus): Successor => ({
@@ -30,7 +31,7 @@ export function watchLeaderZone({ options, driver, peers, followers, troubles }:
     if (chosen === null) return;
     const to = statuses.find(({ incarnation }) => incarnation === chosen)?.workerId;
     log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
-    await driver.transferLeadership(chosen);
+    await worker.transferLeadership(chosen);
   };
   return periodicJob(troubles, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
 }

@@ -11,6 +11,8 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import type { StateCopy } from '../engine.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
+import { NODE_MAJOR, nodeMajorOf, runsUserCode } from '../replay/node-version.ts';
+import type { ReplayGuard } from '../replay/replay-guard.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
 import { Copies, NoCopy } from './copies.ts';
@@ -24,6 +26,7 @@ const URGENT_GROWTH = 1 / 4;
 
 export class Snapshots {
   readonly #worker: RunningWorker;
+  readonly #guard: ReplayGuard | null;
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
   #turn: Promise<unknown> = Promise.resolve();
@@ -32,7 +35,8 @@ export class Snapshots {
   /** The failures in a row, and the entry that the last attempt was to cover. */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
-  constructor(worker: RunningWorker) {
+  constructor(worker: RunningWorker, guard: ReplayGuard | null) {
+    this.#guard = guard;
     this.#worker = worker;
     this.#delegation = new Delegation(worker);
   }
@@ -122,6 +126,11 @@ export class Snapshots {
     return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
   }
 
+  /** Calls `use` with a throw-away state machine that has no state yet. */
+  withEmptyCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.#inTurn(() => this.#copies().withEmpty(use));
+  }
+
   /** Resolves when all work that was begun has ended. */
   async ended(): Promise<void> {
     await this.#turn;
@@ -154,7 +163,12 @@ export class Snapshots {
     const index = this.#worker.driver.applied;
     try {
       this.#check();
-      const snapshot = await SnapshotStorage.marking(this.#worker, attempt);
+      this.#guard?.checkMaySnapshot();
+      const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
+        const proven = await attempt(storage);
+        this.#guard?.checkMaySnapshot(); // it may have later entries than were applied at first
+        return proven;
+      });
       this.#failed = null;
       return snapshot;
     } catch (error) {
@@ -264,6 +278,7 @@ class Delegation {
     const own = { workerId: options.workerId, digests: host.digests };
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
+        if (runsUserCode(host) && nodeMajorOf(status) !== NODE_MAJOR) return false;
         const findings = Object.values(status.services ?? {}).flatMap((service) => service.findings ?? []);
         if (findings.some(({ code, what }) => code === 'different-states' && what !== null)) return false;
         return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;

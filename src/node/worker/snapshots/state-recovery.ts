@@ -3,6 +3,7 @@
  * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it. The first scribe to
  * answer may be far behind, so a worker never gives up on its word alone.
  */
+
 import { pause, systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../base/format.ts';
@@ -16,6 +17,7 @@ import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Access } from '../../../net/security.ts';
 import { idOfSnapshot, type ObjectId } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
+import { askOtherVersionForSnapshot, runsUserCode } from '../replay/node-version.ts';
 import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
@@ -55,6 +57,7 @@ export class StateRecovery {
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
+  #hasAskedLeader = false;
   #restoring: Restoring | null = null;
   #whyWaiting: string | null = null;
   /** The newest configuration that a scribe has told. */
@@ -88,12 +91,16 @@ export class StateRecovery {
    * Resolves with null if this scribe does not help. Rejects with STATE_MACHINE_FAILED if the state machine cannot be
    * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
    */
-  async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<InitialState | null> {
+  async heard(
+    from: PeerKey,
+    { configuration, logStart, leader, leaderLive }: ProbeReply,
+  ): Promise<InitialState | null> {
     if (this.#newest === null || compareIds(configuration.id, this.#newest.id) > 0) this.#newest = configuration;
     if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0) return null;
     this.#isBusy = true;
     const address = this.#options.whereIs(from) ?? '';
     const scribes = [...new Set([address, ...membersOf(configuration.configuration).map((member) => member.address)])];
+    if (leaderLive && leader !== null) await this.#askLeader(leader.identity.address);
     const snapshot = await this.#choose(scribes, logStart.index);
     if (snapshot === undefined) {
       this.#isBusy = this.#ending.signal.aborted;
@@ -104,6 +111,14 @@ export class StateRecovery {
     if (snapshot !== null) await this.#restore(snapshot, address, scribes);
     this.#cancel();
     return { configuration, snapshot };
+  }
+
+  /** A worker that restarts for a certain snapshot asks for no other. */
+  async #askLeader(address: string): Promise<void> {
+    const { access, host, needs } = this.#options;
+    if (this.#hasAskedLeader || needs > 0 || !host.canSnapshot || !runsUserCode(host)) return;
+    this.#hasAskedLeader = true;
+    await askOtherVersionForSnapshot(address, access, this.#ending.signal);
   }
 
   /** Returns null for the log from its first entry on, and undefined if there is nothing to start from now. */

@@ -6,7 +6,7 @@ import type { MachineCode } from '../../../core/types.ts';
 import { connectTo } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
-import { encodeRequest, type SwapStep } from '../../../wire/client-protocol.ts';
+import { encodeRequest, type SwapPreview, type SwapStep } from '../../../wire/client-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { takeSnapshot } from './snapshots.ts';
@@ -27,6 +27,25 @@ export async function swapMachine(contacts: Contacts, path: string, replays = fa
   return await swapCode(contacts, own, replays);
 }
 
+/** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
+export async function previewSwap(contacts: Contacts, path: string, query: Uint8Array): Promise<SwapPreview> {
+  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
+  return await previewAt((await findLeader(contacts)).address, contacts, own, query);
+}
+
+export async function previewAt(
+  address: string,
+  access: Access,
+  code: MachineCode,
+  query: Uint8Array,
+): Promise<SwapPreview> {
+  const preview = await ask(address, access, code, 'try', query);
+  if (preview !== undefined) return preview;
+  throw new ScriptoriumError('BAD_FRAME', 'the worker has answered a dry run with something else', {
+    outcome: 'not-executed',
+  });
+}
+
 /** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
 export async function swapCode(contacts: Contacts, code: MachineCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
@@ -36,6 +55,17 @@ export async function swapCode(contacts: Contacts, code: MachineCode, replays = 
     for (const { address } of [leader, ...leader.status.workers]) await ask(address, contacts, code, 'try');
     await ask((await findLeader(contacts)).address, contacts, code, 'order');
   }
+  return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
+}
+
+/**
+ * Like `swapCode`, for code that the usual trial would refuse: it is ordered if it answers the query `condition` on the last state
+ * without throwing. Each other worker must first load it, since one that cannot would stop at the order.
+ */
+export async function swapCodeIf(contacts: Contacts, code: MachineCode, condition: Uint8Array): Promise<Snapshot> {
+  const leader = await findLeader(contacts);
+  for (const { address } of leader.status.workers) await previewAt(address, contacts, code, condition);
+  await ask(leader.address, contacts, code, 'order', condition);
   return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
 }
 
@@ -68,11 +98,19 @@ async function snapshotOf(code: MachineCode, contacts: Contacts, heartbeatMillis
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
 }
 
-async function ask(address: string, access: Access, code: MachineCode, step: SwapStep): Promise<void> {
+async function ask(
+  address: string,
+  access: Access,
+  code: MachineCode,
+  step: SwapStep,
+  query?: Uint8Array,
+): Promise<SwapPreview | undefined> {
   const worker = await connectTo(address, access);
   try {
-    const answer = await worker.request((request) => encodeRequest({ kind: 'swap', request, step, code }));
-    if (answer.kind !== 'failure') return;
+    const answer = await worker.request((request) =>
+      encodeRequest({ kind: 'swap', request, step, code, ...(query && { query }) }),
+    );
+    if (answer.kind !== 'failure') return answer.kind === 'swapped' ? answer.preview : undefined;
     const { outcome, message } = answer;
     throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {
       outcome: step === 'try' ? 'not-executed' : outcome, // a trial has no effect

@@ -70,6 +70,7 @@ export function leaderChanges(witnesses: readonly Witness[]): readonly LeaderCha
 
 export function describeChange({ to, from, how, gapMillis }: LeaderChange): string {
   if (from === null) return `${to} leads`;
+  if (from === to) return `${to} leads again`;
   if (how === 'handed over') return `${to} leads: ${from} handed over`;
   const gap = gapMillis === null ? '' : `, ${formatSpan(gapMillis)} after ${from} was lost`;
   return `${to} leads instead of ${from}${gap}`;

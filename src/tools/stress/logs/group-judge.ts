@@ -1,6 +1,6 @@
 /**
  * Judges a consumer group by what its consumers are told. In the end each job is either acknowledged once, by the consumer
- * that got it last, or is a dead letter once. Jobs are named by their index.
+ * that got it last, or is a dead letter once, after a handler has seen it. Jobs are named by their index.
  */
 import { WrongAnswer } from '../answers.ts';
 
@@ -26,7 +26,6 @@ export class GroupJudge {
   readonly #jobs = new Map<number, Job>();
   /** Counts events, to tell which came before which. */
   #now = 0;
-  #newestFirstDelivery = 0;
   #forgotten = 0;
 
   constructor(maxDeliveries: number) {
@@ -36,16 +35,21 @@ export class GroupJudge {
   /** Call before a consumer asks for jobs, and the result with what it gets. */
   beginReceive(): (jobs: readonly Delivery[]) => void {
     const began = ++this.#now;
-    let newest = this.#newestFirstDelivery;
     return (jobs) => {
+      // Only within a batch: a job that was taken and reached no handler has its first delivery later.
+      let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);
         if (deliveries > 1) continue;
         if (index <= newest) fail(index, `out of order: it was first delivered after job ${newest}`);
         newest = index;
       }
-      this.#newestFirstDelivery = Math.max(this.#newestFirstDelivery, newest);
     };
+  }
+
+  /** A handler of `work` has got a job. When that was asked for is not known. */
+  handled({ index, deliveries }: Delivery): void {
+    this.#deliver(index, deliveries, 0);
   }
 
   /** A consumer was told that its acknowledgement counts. */
@@ -59,7 +63,9 @@ export class GroupJudge {
   }
 
   deadLetter({ index, deliveries }: Delivery): void {
-    if (deliveries !== this.#maxDeliveries) fail(index, `lost: a dead letter after ${deliveries} deliveries`);
+    if (deliveries < this.#maxDeliveries) fail(index, `lost: a dead letter after ${deliveries} deliveries`);
+    if (index > this.#forgotten && this.#job(index).received.size === 0)
+      fail(index, 'lost: a dead letter that no handler has seen');
     this.#end('a dead letter', { index, deliveries });
   }
 
@@ -77,7 +83,8 @@ export class GroupJudge {
 
   #deliver(index: number, number: number, began: number): void {
     const { received, end } = this.#job(index);
-    if (number > this.#maxDeliveries) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);
+    // If the last delivery was shared with other jobs and ended in silence, there is one more.
+    if (number > this.#maxDeliveries + 1) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);
     if (received.has(number)) fail(index, `doubled: two consumers got delivery ${number}`);
     if (end !== null && (end.at < began || end.deliveries < number))
       fail(index, `doubled: delivered after it was ${end.how}`);

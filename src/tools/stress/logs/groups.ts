@@ -1,6 +1,7 @@
 /**
  * The workload of consumer groups. One producer appends jobs. The consumers of one group acknowledge them, extend them, give
- * them back, and walk away from them; some jobs always fail, and become dead letters. What is done is trimmed.
+ * them back, and walk away from them. Half of them use `work`, and are stopped in good order again and again.
+ * Some jobs always fail, and become dead letters. What is done is trimmed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
@@ -35,6 +36,9 @@ const KEPT_JOBS = 1_000;
 const JOBS_BETWEEN = 50;
 /** Every so many jobs, one always fails. */
 const FAILING = 37;
+const FAILURE = new Error('the job has failed');
+/** A call of `work` is stopped after so long at most. */
+const LONGEST_WORK_MILLIS = 5_000;
 
 const jobOf = (index: number): Buffer => Buffer.from(JSON.stringify(messageOf(JOBS, 0, index)));
 
@@ -56,7 +60,16 @@ class GroupsWorkload implements Workload {
   readonly #deadLetters: NamedLog;
   /** The group, as each consumer has it. */
   readonly #groups: readonly ConsumerGroup[];
-  readonly #counts = { appended: 0, acknowledged: 0, again: 0, released: 0, abandoned: 0, stale: 0, dead: 0 };
+  readonly #counts = {
+    appended: 0,
+    handled: 0,
+    acknowledged: 0,
+    again: 0,
+    released: 0,
+    abandoned: 0,
+    stale: 0,
+    dead: 0,
+  };
   /** What the group has last said of itself. */
   #status = { floor: 0, deadLetters: 0 };
   #isProducing = true;
@@ -80,7 +93,8 @@ class GroupsWorkload implements Workload {
       this.#clients.repeat(() => step(random));
     };
     repeat((random) => this.#produce(random));
-    for (const group of this.#groups) repeat((random) => this.#consume(group, random));
+    for (const [position, group] of this.#groups.entries())
+      repeat((random) => (position % 2 === 0 ? this.#consume(group, random) : this.#work(group, random)));
     repeat(() => this.#followDeadLetters());
     repeat(() => this.#trim());
   }
@@ -130,9 +144,10 @@ class GroupsWorkload implements Workload {
   }
 
   figures(): Figures {
-    const { appended, acknowledged, again, released, abandoned, stale, dead } = this.#counts;
+    const { appended, handled, acknowledged, again, released, abandoned, stale, dead } = this.#counts;
     return {
       'groups: jobs appended': appended,
+      'groups: handled by work': handled,
       'groups: acknowledged': acknowledged,
       'groups: given back': released,
       'groups: abandoned': abandoned,
@@ -177,10 +192,37 @@ class GroupsWorkload implements Workload {
     if (ending.kind !== 'answered') return;
     for (const message of ending.value) checkJob(message);
     received(ending.value);
-    await Promise.all(ending.value.map((message) => this.#work(message, random)));
+    await Promise.all(ending.value.map((message) => this.#settle(message, random)));
   }
 
-  async #work(message: Message, random: Random): Promise<void> {
+  async #work(group: ConsumerGroup, random: Random): Promise<void> {
+    const stop = new AbortController();
+    const stopped = pause(random.integer(REST_MILLIS, LONGEST_WORK_MILLIS), null, { signal: this.#clients.signal });
+    void stopped.catch(() => {}).then(() => stop.abort());
+    const onError = (error: unknown): void => {
+      if (error !== FAILURE && !isScriptoriumError(error)) throw error;
+    };
+    const options = { concurrency: random.integer(1, MAX_AT_ONCE), backoffMillis: 20, onError, signal: stop.signal };
+    await group
+      .work((message) => this.#handle(message, random), options)
+      .catch((cause: unknown) => {
+        throw isScriptoriumError(cause) ? new WrongAnswer(`work has ended: ${cause.message}`, { cause }) : cause;
+      });
+  }
+
+  async #handle(message: Message, random: Random): Promise<void> {
+    checkJob(message);
+    this.#judge.handled(message);
+    this.#counts.handled += 1;
+    if (message.deliveries > 1) this.#counts.again += 1;
+    if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
+    if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
+    // `work` does not tell whether its acknowledgement has counted, and the judge is stricter if it knows.
+    if (random.chance(0.5)) await this.#acknowledge(message);
+    this.#judge.mayBeAcknowledged(message.index);
+  }
+
+  async #settle(message: Message, random: Random): Promise<void> {
     const [clients, counts] = [this.#clients, this.#counts];
     if (message.deliveries > 1) counts.again += 1;
     if (random.chance(0.05)) counts.abandoned += 1;

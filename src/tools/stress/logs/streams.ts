@@ -234,7 +234,7 @@ class StreamsWorkload implements Workload {
     const end = one.judge.beginRead();
     let at = from;
     let ending: Ending = 'done';
-    // Without a live mode, the client ends after one answer.
+    // Without a live mode, the client ends after one answer, which need not reach the tail.
     for (let isUpToDate = false; !isUpToDate && ending === 'done' && !this.#clients.signal.aborted; )
       ending = await this.#read(one, { worker, from: at, live: false }, (next, hasAll) => {
         this.#counts.caughtUp += next.position - at.position;

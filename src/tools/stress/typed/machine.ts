@@ -3,7 +3,7 @@
  * named log, so that the judge sees what ran twice or never.
  */
 import type * as Library from '../../../machine.ts';
-import { EVENTS, type Happening } from './events.ts';
+import { EVENTS, type Happening, type LoggedEvent } from './events.ts';
 
 interface State {
   /** Each version counts under another name, so the count is lost if a migration is left out or runs twice. */
@@ -20,12 +20,17 @@ const trusted = <Input>() => ({
   },
 });
 
+const events = { [EVENTS]: trusted<LoggedEvent>() };
 const nameIn = (version: number): string => `v${version}`;
 
 /** `library`: a release imports `scriptorium/machine` like any user's module, which this file cannot do from the inside. */
 export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
   const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;
-  const record = (state: State, context: Pick<Library.CommandContext, 'now' | 'emit'>, what: Happening): number => {
+  const record = (
+    state: State,
+    context: Pick<Library.CommandContext<Library.Handlers, typeof events>, 'now' | 'emit'>,
+    what: Happening,
+  ): number => {
     const sequence = count(state) + 1;
     state.counts[nameIn(version)] = sequence;
     context.emit(EVENTS, { ...what, sequence, version, atMillis: context.now });
@@ -37,6 +42,7 @@ export function stressMachine({ defineMachine, Refusal }: typeof Library, versio
     version,
     state: (): State => ({ counts: { [nameIn(version)]: 0 } }),
     migrations: Object.fromEntries(Array.from({ length: version - 1 }, (_, before) => migrationTo(before + 2))),
+    events,
     timers: (command) => ({
       ring: command(trusted<string>(), (state, timer, context) => record(state, context, { kind: 'fired', timer })),
     }),

@@ -76,6 +76,7 @@ for (const { library, transport, skip } of LIBRARIES)
         [414, headOf(`GET /${'a'.repeat(4096)}`)],
         [431, headOf('GET /a', `X: ${'a'.repeat(17_000)}`)],
         [421, 'GET /a HTTP/1.1\r\nHost: rebound.example\r\n\r\n'],
+        [421, 'GET /a HTTP/1.1\r\nHost: rebound\r\nConnection: keep-alive\r\n\r\n'],
         [403, headOf('DELETE /a', 'Origin: https://localhost.example')],
         [403, headOf('GET /a', 'Origin: null')],
       ];

@@ -1,4 +1,4 @@
-/** A state machine whose timer sets itself again without delay, as often as it is told. */
+/** A state machine whose timer sets itself again without delay, as often as it is told. Another throws until a step is made. */
 import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';
 
@@ -6,6 +6,10 @@ export default defineMachine({
   name: 'restless',
   state: () => ({ steps: 0 }),
   commands: (command) => ({
+    hurry: command((_state, _input, context) => context.after(10, 'stumble')),
+    stumble: command(({ steps }) => {
+      if (steps === 0) throw new Error('too early');
+    }),
     step: command(z.number(), (state, left, context) => {
       state.steps++;
       if (left > 0) context.after(0, 'step', left - 1);

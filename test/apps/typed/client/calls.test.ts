@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';
 import { isRefusal } from '../../../../src/apps/typed/format/refusal.ts';
-import { isScriptoriumError, type ScriptoriumError } from '../../../../src/base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../../src/base/errors.ts';
 import { localShop } from './local-shop.ts';
 
 const NOT_SENT = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' };
 
-/** Holds back the next answer until the result is called. */
-function holdNext(network: ReturnType<typeof localShop>['network']): () => void {
-  let release!: () => void;
-  const held = new Promise<void>((resolve) => {
-    release = resolve;
+/** Holds back the next answer until the result is called, which can make it fail. */
+function holdNext(network: ReturnType<typeof localShop>['network']): (error?: Error) => void {
+  let release!: (error?: Error) => void;
+  const held = new Promise<void>((resolve, reject) => {
+    release = (error) => (error === undefined ? resolve() : reject(error));
   });
   network.deliver = () => {
     network.deliver = () => {};
@@ -21,7 +21,7 @@ function holdNext(network: ReturnType<typeof localShop>['network']): () => void 
   return release;
 }
 
-test('calls that wait together are one entry, each has its own outcome, and invalid input is not in it', async () => {
+test('calls that wait together are one entry, and each has its own outcome', async () => {
   const { commands, queries, log } = localShop();
   const [held, taken, invalid, failed, ticked] = await Promise.all(
     [
@@ -44,12 +44,11 @@ test('calls that wait together are one entry, each has its own outcome, and inva
     message: /a bug/,
   });
   assert.equal(log.length, 1);
-  assert.ok(!Buffer.concat(log).includes('mallory'));
   assert.equal(await queries.holder('A1'), 'ann');
 });
 
-test('mistakes do not compile, and in JavaScript they reject and log nothing', async () => {
-  const { commands, queries, watch, log } = localShop();
+test('mistakes do not compile, and in JavaScript they reject and change nothing', async () => {
+  const { commands, queries, watch } = localShop();
   const [invalid, bad] = [{ code: 'INVALID_INPUT' }, { code: 'BAD_OPTION' }];
   // @ts-expect-error: the input is missing
   await assert.rejects(commands.note(), invalid);
@@ -68,17 +67,17 @@ test('mistakes do not compile, and in JavaScript they reject and log nothing', a
   for (const idempotencyKey of ['', '\ud800', 'é'.repeat(128)])
     await assert.rejects(commands.tick(undefined, { idempotencyKey }), bad);
   await assert.rejects(commands.note('x'.repeat(2 ** 20)), { code: 'TOO_LARGE', outcome: 'not-executed' });
-  assert.deepEqual(log, []);
+  assert.deepEqual(await queries.notes(), []);
   // @ts-expect-error: the result is a number
   const count: string = await queries.count();
   assert.equal(count, 0);
   assert.equal(await Promise.resolve(commands), commands);
 });
 
-test('a command without input is checked once', async () => {
+test('after its first call, a client sends nothing but commands', async () => {
   const { commands, counts } = localShop();
-  for (const count of [1, 2, 3]) assert.equal(await commands.tick(), count);
-  assert.equal(counts.checks, 1);
+  for (const count of [1, 2, 3]) assert.equal(await commands.note('a'), count);
+  assert.deepEqual([counts.descriptions, counts.evaluations], [1, 0]);
 });
 
 test('a key makes a call take effect once, also from another client', async () => {
@@ -88,7 +87,7 @@ test('a key makes a call take effect once, also from another client', async () =
   await assert.rejects(commands.note('b', { idempotencyKey: 'k' }), { code: 'BAD_OPTION', outcome: 'not-executed' });
 });
 
-test('commands keep their order when their checks overtake each other', async () => {
+test('the first commands keep their order when the answers that they wait for overtake each other', async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
   const notes = Array.from({ length: 1000 }, (_, at) => String(at));
@@ -99,18 +98,14 @@ test('commands keep their order when their checks overtake each other', async ()
   assert.deepEqual(await queries.notes(), notes);
 });
 
-test('a call that ends while it waits for a check is never sent, and holds up no other', async () => {
+test('a first call that ends while it waits is never sent, and holds up no other', async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
-  const stop = new AbortController();
-  const aborted = assert.rejects(commands.note('aborted', { signal: stop.signal }), NOT_SENT);
-  const late = assert.rejects(commands.note('late', { deadlineMillis: 1 }), NOT_SENT);
-  const kept = commands.note('kept', { deadlineMillis: 60_000 });
+  const late = assert.rejects(commands.note('late'), NOT_SENT);
+  await new Promise(setImmediate);
+  release(new ScriptoriumError('DEADLINE_EXCEEDED', 'no answer'));
   await late;
-  stop.abort();
-  await Promise.all([aborted, kept]);
-  release();
-  await assert.rejects(commands.note('after', { signal: stop.signal }), NOT_SENT);
+  await commands.note('kept');
   assert.deepEqual(await queries.notes(), ['kept']);
 });
 

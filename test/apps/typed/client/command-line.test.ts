@@ -9,7 +9,7 @@ import { start } from '../../../cli/program.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
 
-test('`call` runs commands and queries, watches, and tells its failures apart', async (context) => {
+test('`call` runs commands and queries, watches, and tells its failures apart; `timers` resolves failed ones', async (context) => {
   const cluster = await startCluster(context);
   const worker = await cluster.start(0, new URL('./shop.js', import.meta.url));
   const { commands } = machineClient<typeof shop>(worker);
@@ -17,13 +17,15 @@ test('`call` runs commands and queries, watches, and tells its failures apart', 
   await commands.tick(undefined, { idempotencyKey: 'k' });
   const place = ['--workers', worker.address];
   const call = (...words: string[]) => scriptorium('call', ...words, ...place);
-  const [repeated, kinds, refused, invalid, unknown] = await Promise.all([
+  const [repeated, kinds, refused, invalid, unknown, state] = await Promise.all([
     call('tick', '--idempotency-key', 'k'),
     call('kinds'),
     call('hold', '{"seat":"A1","user":"bob"}'),
     call('hold', '{"seat":1}'),
     call('hodl'),
+    scriptorium('state', '--limit', '2', ...place),
   ]);
+  assert.deepEqual([state.stdout, state.stderr], ['{"count":1,"notes":[]}\n', '2 of 3; the next page is --offset 2\n']);
   assert.deepEqual([repeated.code, repeated.stdout], [0, '1\n']);
   const printed = { names: { a: '1' }, pairs: [[1, ['x']]], at: '1970-01-01T00:00:00.000Z', bytes: 'aGk=' };
   assert.deepEqual(JSON.parse(kinds.stdout), printed);
@@ -38,4 +40,14 @@ test('`call` runs commands and queries, watches, and tells its failures apart', 
   assert.deepEqual(await once(lines, 'line'), ['1']);
   const [line] = await Promise.all([once(lines, 'line'), commands.tick()]);
   assert.deepEqual(line, ['2']);
+
+  await commands.failLater(undefined, LONG);
+  await commands.tick(undefined, LONG);
+  const timers = (...words: string[]) => scriptorium('timers', ...words, ...place);
+  const [failed, retried] = await Promise.all([timers('failed'), timers('retry', '--all')]);
+  const { number, error } = JSON.parse(failed.stdout);
+  assert.match(error, /a bug/);
+  assert.match(retried.stderr, /1 timer due now/);
+  assert.match((await timers('drop', '--number', `${number}`)).stderr, /1 timer dropped/);
+  assert.equal((await machineClient(worker).failedTimers.list().next()).done, true);
 });

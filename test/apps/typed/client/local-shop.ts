@@ -11,18 +11,18 @@ import shop from './shop.ts';
 
 export function localShop(machine: StateMachine = shop(undefined)) {
   const log: Uint8Array[] = [];
-  const counts = { evaluations: 0, checks: 0, openReads: 0 };
+  const counts = { evaluations: 0, descriptions: 0, openReads: 0 };
   /** A test replaces it to delay answers on their way to the client. */
   const network = { deliver: (_query: Uint8Array): Promise<void> | void => {} };
   const read = async (query: Uint8Array): Promise<Uint8Array> => {
-    counts[query[0] === TYPED_QUERY.check ? 'checks' : 'evaluations']++;
+    counts[query[0] === TYPED_QUERY.describe ? 'descriptions' : 'evaluations']++;
     try {
       return new Uint8Array(machine.read(query));
     } catch (cause) {
       throw new ScriptoriumError('COMMAND_FAILED', String(cause));
     }
   };
-  const server = queriesService({ read, readApplied: read, barrier: () => Promise.resolve() });
+  const server = queriesService({ readApplied: read, barrier: () => Promise.resolve() });
   const service: Pick<LogService, 'propose' | 'read'> = {
     async propose(command) {
       const index = log.push(command);

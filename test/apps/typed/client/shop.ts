@@ -7,6 +7,7 @@ export const shop = (label: string) =>
   defineMachine({
     name: 'shop',
     state: () => ({ count: 0, notes: [] as string[], seats: new Map<string, string>() }),
+    events: { held: z.string() },
     commands: (command) => ({
       tick: command((state) => ++state.count),
       note: command(z.string(), (state, note) => state.notes.push(note)),
@@ -17,6 +18,7 @@ export const shop = (label: string) =>
         return { at: new Date(context.now) };
       }),
       large: command(z.number(), (_state, bytes) => new Uint8Array(bytes)),
+      failLater: command((_state, _input, context) => context.after(0, 'fail')),
       fail: command((state): void => {
         state.count++;
         throw new Error('a bug');

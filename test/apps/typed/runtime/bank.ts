@@ -18,10 +18,13 @@ const Transfer: StandardSchemaV1<Transfer> = {
   },
 };
 
+const Anything: StandardSchemaV1 = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } };
+
 export default defineMachine({
   name: 'bank',
   state: () => ({ balances: new Map<string, number>() }),
   idempotency: { keepMillis: 6000, maxKeys: 6 },
+  events: { ledger: Anything },
   timers: (command) => ({
     refund: command(Transfer, ({ balances }, { account, amount }, { emit }) => {
       balances.set(account, (balances.get(account) ?? 0) + amount);

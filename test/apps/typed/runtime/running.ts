@@ -4,12 +4,12 @@ import { decodePage, encodeRead } from '../../../../src/apps/logs/format/queries
 import {
   decodeOutcomes,
   encodeCalls,
-  haveAllPassed,
   OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
 } from '../../../../src/apps/typed/format/calls.ts';
 import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/index.ts';
+import type { LogService } from '../../../../src/node/client/log-service.ts';
 import type { StateMachine, StateMachineFactory } from '../../../../src/node/machine/contract.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
 
@@ -27,6 +27,11 @@ export class Running {
   readonly machine: StateMachine;
   nowMillis = 1_000_000;
   #index = 0;
+  /** For clients that never wait. */
+  readonly service = {
+    propose: async (command: Uint8Array) => ({ result: this.apply(command), index: this.#index }),
+    read: async (query: Uint8Array) => this.machine.read(query),
+  } as LogService;
 
   constructor(factory: StateMachineFactory, from?: Running) {
     this.machine = factory(undefined);
@@ -45,11 +50,6 @@ export class Running {
 
   query(name: string, input?: unknown): Seen {
     return seen(this.machine.read(bytesOf(TYPED_QUERY.query, name, input)));
-  }
-
-  check(name: string, input?: unknown): Seen {
-    const answer = this.machine.read(bytesOf(TYPED_QUERY.check, name, input));
-    return haveAllPassed(answer) ? ['returned', undefined] : seen(answer);
   }
 
   operate(operation: Operation): number {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { test } from 'node:test';
+import { DateTime } from 'luxon';
 import * as valibot from 'valibot';
 import { z } from 'zod';
 import { OPERATION } from '../../../../src/apps/logs/format/operations.ts';
@@ -110,6 +111,7 @@ test('a command that fails in any way changes no state, timer or log', () => {
     [({ after }) => after(1, 'tock'), /no timer or command tock/, HERE],
     [({ after }) => after(1, 'tick', 'one'), /input of tick is invalid/, HERE],
     [({ emit }) => emit('no spaces', 1), /name of a log/, HERE],
+    [({ emit }) => emit('other', { file: Buffer.of(1) }), /cannot hold a value of type Buffer/, HERE],
     [({ emit }) => emit('other', { seats: new Map() }), /cannot hold a value of type Map/, HERE],
     [({ emit }) => emit('other', new Uint8Array(2 ** 20 + 1)), /at most/, HERE],
     [({ emit }) => emit('locked', 1), /acquired by a writer/, HERE],
@@ -179,15 +181,31 @@ test('inputs are checked by a query and again when applied; what needs the clock
       }),
     }),
   );
-  for (const way of ['check', 'call'] as const) {
-    const [status, issues] = running[way]('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
-    assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
-    assert.equal(running[way]('constructor')[0], 'unknown');
-    assertFailed(running[way]('slow', 1), /async/);
-  }
-  assert.equal(running.check('plan', 1)[0], 'returned');
+  const [status, issues] = running.call('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
+  assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
+  assert.equal(running.call('constructor')[0], 'unknown');
+  assertFailed(running.call('slow', 1), /async/);
   assert.deepEqual([running.call('plan', 1)[0], running.call('plan', 2e6)[0]], ['invalid', 'returned']);
   assert.equal(new Running(bank).call('refund', { account: 'a', amount: 1 })[0], 'unknown');
+});
+
+test('a migration may parse dates with a library that reads the clock, but not keep what it has read', () => {
+  const base = { name: 'm', state, commands: () => ({}) };
+  const migratedBy = (date: () => DateTime): Running => {
+    const add = (old: { count: number }) => Object.assign(old, { count: old.count + date().year });
+    const next = defineMachine({
+      ...base,
+      version: 2,
+      migrations: { 2: add },
+      queries: (query) => ({ all: query((all) => all) }),
+    });
+    return new Running(next, new Running(defineMachine(base)));
+  };
+  assert.deepEqual(migratedBy(() => DateTime.fromISO('2030-01-31')).query('all')[1], { count: 2030 });
+  assert.throws(
+    () => migratedBy(() => DateTime.now()),
+    /present time, which a library reads \(runtime\.test.*migration/,
+  );
 });
 
 test('a key gives its first outcome until its time is over, also after a snapshot and when keys are many', () => {
@@ -199,13 +217,39 @@ test('a key gives its first outcome until its time is over, also after a snapsho
   running.nowMillis += 6000;
   const others = [1, 2, 3, 4, 5].map((key) => running.call('deposit', { account: 'b', amount: 1 }, `${key}`)[0]);
   assert.deepEqual(others, ['returned', 'returned', 'returned', 'returned', 'overloaded']);
-  assert.deepEqual(running.call('deposit', { amount: 1, account: 'a' }, 'key'), outcome);
+  assert.deepEqual(running.call('deposit', { __proto__: null, amount: 1, account: 'a' }, 'key'), outcome);
   assert.deepEqual(running.call('withdraw', { account: 'a', amount: 1 }, 'refused'), refusal);
   assert.equal(running.call('deposit', { account: 'a', amount: 2 }, 'key')[0], 'keyReused');
   assert.equal(running.call('reserve', { account: 'a', amount: 1 }, 'key')[0], 'keyReused');
   assert.equal(running.records('ledger').length, 6);
   running.nowMillis++;
   assert.equal(running.call('deposit', { account: 'a', amount: 2 }, 'key')[0], 'returned');
+});
+
+test('keys with inputs of every length are recalled after a snapshot, and forgotten in their order', () => {
+  const machine = defineMachine({
+    name: 'm',
+    state: () => ({ count: 0 }),
+    idempotency: { keepMillis: 1000 },
+    commands: (command) => ({ count: command(z.unknown(), (all) => all.count++) }),
+  });
+  const texts = Array.from({ length: 600 }, (_, length) => 'x'.repeat(length));
+  const keyOf = ({ length }: string) => `${length}${(length % 2 === 0 ? 'é' : 'e').repeat(length % 120)}`;
+  const first = new Running(machine);
+  for (const text of texts) {
+    first.call('count', { text, more: 1 }, keyOf(text));
+    first.nowMillis++;
+  }
+  const restored = new Running(machine, first);
+  for (const running of [first, restored]) {
+    running.nowMillis += 500;
+    for (const text of texts) {
+      const repeated = running.call('count', { more: 1, absent: undefined, text }, keyOf(text));
+      assert.deepEqual(repeated, ['returned', text.length < 100 ? 600 + text.length : text.length]);
+      assert.equal(running.call('count', { text, more: 2 }, keyOf(text))[0], 'keyReused');
+    }
+  }
+  assert.equal(restored.machine.digest?.(), first.machine.digest?.());
 });
 
 test('calls beyond the bounds of an entry or of unpacked events are not executed', () => {
@@ -249,16 +293,4 @@ test('migrations run in order, and code that cannot take the state says why', ()
   assert.throws(() => next({ version: 3, migrations: { 3: three } }), /migrations\.2 is missing/);
   assert.throws(() => next({ version: 2, migrations: { 2: () => {} } }), /must return the state/);
   assert.throws(() => next({ version: 2, migrations: { 2: () => ({ at: Date.now() }) } }), /Date\.now.*runtime\.test/);
-});
-
-test('new code does not fit a state that lacks one of its fields', () => {
-  const machine = (fields: object) => defineMachine({ name: 'm', state, commands: () => ({}), ...fields });
-  const old = new Running(machine({}));
-  const deploy = (fields: object) => new Running(machine(fields), old).machine.read(Uint8Array.of(TYPED_QUERY.fit));
-  const grown = () => ({ count: 0, fees: 0 });
-  assert.throws(() => deploy({ state: grown }), /lacks fees.*`version: 2`$/);
-  assert.throws(() => deploy({ state: grown, version: 2, migrations: { 2: state } }), /lacks fees.*migrations\.2/);
-  deploy({ state: grown, version: 2, migrations: { 2: grown } });
-  deploy({ state: () => ({ count: 0, winner: undefined }) });
-  deploy({ state: () => ({}) });
 });

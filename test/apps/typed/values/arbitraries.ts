@@ -34,12 +34,16 @@ const { value, container } = fc.letrec<{ value: unknown; container: object }>((t
     primitive,
     fc.date(),
     fc.uint8Array({ maxLength: 6 }),
+    fc.uint8Array({ maxLength: 2 }).map((bytes) => Buffer.from(bytes)),
     tie('container'),
     tie('container'),
   ),
   container: fc.oneof(
     fc.array(tie('value'), { maxLength: 5 }).map((items) => [...items]),
     fc.array(fc.tuple(text, tie('value')), { maxLength: 11 }).map((entries) => Object.fromEntries(entries)),
+    fc
+      .array(fc.tuple(text, tie('value')), { maxLength: 4 })
+      .map((entries) => Object.setPrototypeOf(Object.fromEntries(entries), null)),
     fc.array(fc.tuple(primitive, tie('value')), { maxLength: 11 }).map((entries) => new Map(entries)),
     fc.array(primitive, { maxLength: 11 }).map((members) => new Set(members)),
   ),
@@ -52,7 +56,7 @@ export function describe(one: unknown): string {
   if (typeof one === 'string') return JSON.stringify(one);
   if (typeof one !== 'object' || one === null) return `${typeof one} ${Object.is(one, -0) ? '-0' : one}`;
   if (one instanceof Date) return `Date ${one.getTime()}`;
-  if (one instanceof Uint8Array) return `bytes ${one.join()}`;
+  if (one instanceof Uint8Array) return `${one.constructor.name} ${one.join()}`;
   if (Array.isArray(one)) return `[${one.map(describe).join()}]`;
   if (one instanceof Map) return `Map ${one.size} ${describe([...one])}`;
   if (one instanceof Set) return `Set ${one.size} ${describe([...one])}`;
@@ -62,8 +66,9 @@ export function describe(one: unknown): string {
 /** A deep copy in which no object occurs twice. */
 export function treeOf<T>(one: T): T {
   if (typeof one !== 'object' || one === null) return one;
+  if (Buffer.isBuffer(one)) return Buffer.from(one) as T;
   if (one instanceof Date || one instanceof Uint8Array || one instanceof Set) return structuredClone(one);
   if (Array.isArray(one)) return one.map(treeOf) as T;
   if (one instanceof Map) return new Map([...one].map(treeOf)) as T;
-  return Object.fromEntries(Object.entries(one).map(treeOf)) as T;
+  return Object.setPrototypeOf(Object.fromEntries(Object.entries(one).map(treeOf)), Object.getPrototypeOf(one));
 }

@@ -23,6 +23,8 @@ const SAMPLES = {
     [Number.NaN, new Map()],
   ]),
   set: new Set([3, 'a', null, 1]),
+  dictionary: { __proto__: null, constructor: 1, 7: 2 },
+  buffer: Buffer.from('hi'),
 };
 
 const GOLDEN = new URL('../../../../../test/golden/values-v1.json', import.meta.url);
@@ -56,7 +58,7 @@ test('a value comes back as it was, and shares no memory with its bytes', () => 
 });
 
 test('damaged bytes are refused, or are the one encoding of another value', () => {
-  const edits = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(16), fc.nat(255))), { minLength: 1, maxLength: 3 });
+  const edits = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(18), fc.nat(255))), { minLength: 1, maxLength: 3 });
   const property = fc.property(value, edits, fc.nat(3), (one, changes, cut) => {
     const bytes = encodeValue(one).slice(0, cut === 0 ? -1 : undefined);
     for (const [at, byte] of changes) bytes[1 + (at % bytes.length)] = byte;

@@ -39,6 +39,12 @@ test('what is not plain data is refused by the statement that puts it in, and by
     [Object.create(Map.prototype), ' is an instance of Map'],
     [Object.defineProperty({}, 'a b', { get: () => 1, enumerable: true }), '["a b"] is a getter'],
     [{ [Symbol('s')]: 1 }, '[Symbol(s)] is a property whose key is a symbol'],
+    [Object.defineProperty({}, 'id', { value: 1 }), '.id is a property that is not enumerable'],
+    [Object.defineProperty([], 'id', { value: 1 }), '.id is a property of an array'],
+    [Object.defineProperty(new Set(), 'id', { value: 1 }), '.id is a property of a Set'],
+    [Object.assign(new Date(0), { zone: 'UTC' }), '.zone is a property of a Date'],
+    [Object.assign(Buffer.from('hi'), { type: 'text' }), '.type is a property of bytes'],
+    [Object.assign(new Uint8Array(), { type: 'text' }), '.type is a property of bytes'],
     [new Array(2), '[0] is a hole'],
     [Object.assign([1], { total: 1 }), '.total is a property of an array'],
     [new Map([[{}, 1]]), '.get(…) is an object as key'],
@@ -68,7 +74,8 @@ test('a command that leaves the state unfit for a snapshot changes nothing', () 
     [(state) => state.list.push({}) && Object.assign(state.list[2]!, { late: () => 1 }), /\[2\]\.late is a function/],
     [(state) => state.list.push(nested(127)), /nested more than 128/],
     [(state) => Object.defineProperty(state.bag, 'x', { get: () => 1 }), /state\.bag\.x is a getter/],
-    [(state) => Object.freeze(state.bag), /state\.bag cannot be frozen/],
+    [(state) => Object.seal(state.bag), /state\.bag cannot be sealed/],
+    [(state) => Object.assign(state.since, { zone: 'UTC' }), /state\.since\.zone is a property of a Date/],
     [(state) => Object.setPrototypeOf(state.bag, null), /prototype cannot be changed/],
   ];
   const store = new Store(sample());

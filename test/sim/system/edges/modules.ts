@@ -63,15 +63,18 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/ambient.js': () => ({
       guardAmbient() {},
-      replace() {},
+      timeless: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
-      framesOf: () => [],
+      refusalSince: () => null,
+      placeOf() {},
     }),
+    'scriptorium/machine': () => owner.load('machine.js'),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
     'node:crypto': () => ({
       createHash: crypto.createHash,
+      hash: crypto.hash,
       createHmac: crypto.createHmac,
       timingSafeEqual: crypto.timingSafeEqual,
       randomBytes,
@@ -115,6 +118,9 @@ export function modulesFor(owner: Process): (name: string) => unknown {
   };
 }
 
-/** Runs the module of a state machine, which has one statement: its default export. */
+/** Runs the module of a state machine, which ends with its default export, and may require `scriptorium/machine`. */
 const evaluate = (text: string, thread: Process): unknown =>
-  new Function('process', text.replace('export default', 'return'))({ title: thread.name, exit: () => thread.kill() });
+  new Function('process', 'require', text.replace('export default', 'return'))(
+    { title: thread.name, version: String(thread.nodeMajor), exit: () => thread.kill() },
+    () => thread.load('machine.js'),
+  );

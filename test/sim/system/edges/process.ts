@@ -16,6 +16,8 @@ export class Process {
   readonly random: Random;
   /** While true, no frame reaches this process or leaves it. */
   isCutOff = false;
+  /** The major version of its Node.js. */
+  readonly nodeMajor: number;
   readonly #copy: Copy;
   readonly #parent: Process | null;
   #isAlive = true;
@@ -28,6 +30,7 @@ export class Process {
     this.world = world;
     this.name = name;
     this.#parent = parent;
+    this.nodeMajor = parent?.nodeMajor ?? world.nodeMajors.get(name) ?? 20;
     this.random = world.random.fork();
     const timer = (isRepeated: boolean) => {
       return (callback: Callback, millis = 1, ...values: unknown[]) =>
@@ -43,7 +46,7 @@ export class Process {
         stdout: { writableLength: 0 },
         stderr: { writableLength: 0 },
         platform: 'linux',
-        versions: process.versions,
+        versions: { ...process.versions, node: `${this.nodeMajor}.99.0` },
         constrainedMemory: () => 0,
         memoryUsage: Object.assign(() => ({ rss: 2 ** 26 }), { rss: () => 2 ** 26 }),
         nextTick: (callback: Callback, ...values: unknown[]) =>

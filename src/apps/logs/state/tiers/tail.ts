@@ -43,15 +43,21 @@ export class Tail {
   }
 
   append(record: Uint8Array, timestampMillis: number): void {
-    const size = RECORD_HEADER_BYTES + record.length;
+    const { bytes, end } = this.appendBlank(record.length, timestampMillis);
+    bytes.set(record, end - record.length);
+  }
+
+  /** Appends a record that the caller must write at once, into the `length` bytes before `end`. */
+  appendBlank(length: number, timestampMillis: number): { readonly bytes: Buffer; readonly end: number } {
+    const size = RECORD_HEADER_BYTES + length;
     const chunk = this.#reserve(size);
     const { bytes, end } = chunk;
-    putU32(bytes, end, record.length);
+    putU32(bytes, end, length);
     putU64(bytes, end + 4, timestampMillis);
-    bytes.set(record, end + RECORD_HEADER_BYTES);
     chunk.end += size;
     this.#nextIndex++;
     this.#byteLength += size;
+    return chunk;
   }
 
   /** Drops the records up to and including `index`. */

@@ -1,0 +1,165 @@
+/** The loop of `ConsumerGroup.work`. It takes only as many records as it has free handlers for. */
+import { inspect } from 'node:util';
+import {
+  isScriptoriumError,
+  onAbort,
+  optionsCheck,
+  rules,
+  ScriptoriumError,
+  type Semaphore,
+  systemClock,
+} from '../../../service.ts';
+import { DELAY_MILLIS, MAX_MILLIS, type Message } from './message.ts';
+import { retry, type Taken } from './reservation.ts';
+
+/** Options of `work`. */
+export interface WorkOptions<Value = Uint8Array> {
+  /**
+   * Maximum number of handlers that run at once: 1 to 1,000.
+   * @defaultValue 1
+   */
+  readonly concurrency?: number;
+  /**
+   * Milliseconds before a record whose handler has thrown is delivered again. It doubles with each delivery, up to 64 times this.
+   * @defaultValue 1000 ms
+   */
+  readonly backoffMillis?: number;
+  /**
+   * Is told what a handler has thrown, and of an outcome that could not be recorded. If it throws, `work` stops and rejects.
+   * @defaultValue a warning of the process
+   */
+  readonly onError?: (error: unknown, message: Message<Value>) => unknown;
+  /**
+   * Stops the work: no further handler begins, and those that run are awaited and acknowledged.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** What the loop needs of a group. */
+interface Source<Value> {
+  readonly description: string;
+  /** Lets one suspect run at a time in all groups of a client, since a crash takes them all. */
+  readonly suspects: Semaphore;
+  /** Waits for records. A suspect comes alone. */
+  take(max: number, signal: AbortSignal): Promise<Taken<Value>[]>;
+}
+
+const MAX_BACKOFF_FACTOR = 64;
+
+const checkWorkOptions = optionsCheck<WorkOptions<never>>({
+  concurrency: rules.integer(1, 1000),
+  backoffMillis: DELAY_MILLIS,
+  onError: rules.FUNCTION,
+  signal: rules.SIGNAL,
+});
+
+export class WorkLoop<Value> {
+  readonly #source: Source<Value>;
+  readonly #handler: (message: Message<Value>) => unknown;
+  readonly #options: WorkOptions<Value>;
+  readonly #stopping = new AbortController();
+  readonly #failures: unknown[] = [];
+  #running = 0;
+  #wake = (): void => {};
+
+  constructor(source: Source<Value>, handler: (message: Message<Value>) => unknown, options: WorkOptions<Value>) {
+    checkWorkOptions(options);
+    this.#source = source;
+    this.#handler = handler;
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { concurrency = 1, signal } = this.#options;
+    if (signal?.aborted === true) return;
+    const forget = onAbort(signal, () => this.#stopping.abort());
+    try {
+      while (!this.#stopping.signal.aborted) {
+        for (const taken of await this.#source.take(concurrency - this.#running, this.#stopping.signal))
+          if (taken.reservation.isSuspect) await this.#runAlone(taken);
+          else void this.#runOne(taken);
+        await this.#untilFewerThan(concurrency);
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+    await this.#untilFewerThan(1);
+    forget();
+    if (this.#failures.length > 0) throw this.#failures[0];
+  }
+
+  async #untilFewerThan(count: number): Promise<void> {
+    while (this.#running >= count)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+  }
+
+  async #runAlone(taken: Taken<Value>): Promise<void> {
+    const endKeepAlive = taken.reservation.keepAlive();
+    await this.#untilFewerThan(1);
+    const run = (): Promise<void> => {
+      endKeepAlive();
+      return this.#runOne(taken);
+    };
+    // Only a stop ends the wait, and then `run` gives the record back.
+    await this.#source.suspects.run(1, run, this.#stopping.signal).catch(run);
+  }
+
+  /** Never rejects. */
+  async #runOne({ reservation, message }: Taken<Value>): Promise<void> {
+    this.#running++;
+    const endKeepAlive = reservation.keepAlive();
+    try {
+      if (await reservation.deliverUnless(this.#stopping.signal, !reservation.isSuspect))
+        await this.#handle(message, reservation.ackMillis);
+    } catch (error) {
+      this.#fail(error);
+    }
+    endKeepAlive();
+    this.#running--;
+    this.#wake();
+  }
+
+  async #handle(message: Message<Value>, ackMillis: number): Promise<void> {
+    const [handler, { backoffMillis = 1000 }] = [this.#handler, this.#options];
+    try {
+      await handler(message);
+    } catch (error) {
+      const factor = Math.min(2 ** (message.deliveries - 1), MAX_BACKOFF_FACTOR);
+      const delayMillis = Math.min(backoffMillis * factor, MAX_MILLIS);
+      await this.#report(error, message);
+      return await this.#settle(message, ackMillis, () => message.release({ delayMillis }));
+    }
+    await this.#settle(message, ackMillis, () => message.ack());
+  }
+
+  /** A stop waits for a cluster that is away no longer than the record would stay ours. */
+  async #settle(message: Message<Value>, ackMillis: number, call: () => Promise<boolean>): Promise<void> {
+    const end = systemClock.now() + ackMillis;
+    const givesUp = (): boolean => this.#stopping.signal.aborted && systemClock.now() > end;
+    const answer = await retry(call, givesUp).catch((error: unknown) => this.#fail(error));
+    if (typeof answer === 'boolean') return;
+    const what = 'the work has stopped before the outcome of the handler was recorded, so the record may come again';
+    await this.#report(new ScriptoriumError('ABORTED', what), message);
+  }
+
+  async #report(error: unknown, message: Message<Value>): Promise<void> {
+    const { onError } = this.#options;
+    const what = `${this.#source.description}: delivery ${message.deliveries} of record ${message.index} has failed`;
+    try {
+      if (onError === undefined) process.emitWarning(what, { detail: inspect(error) });
+      else await onError(error, message);
+    } catch (thrown) {
+      this.#failures.push(thrown);
+      this.#stopping.abort();
+    }
+  }
+
+  /** A log that is done and a client that was closed end the work without an error. */
+  #fail(error: unknown): void {
+    if (!isScriptoriumError(error) || !['LOG_CLOSED', 'CLOSED'].includes(error.code)) this.#failures.push(error);
+    this.#stopping.abort();
+  }
+}

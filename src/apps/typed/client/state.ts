@@ -1,0 +1,61 @@
+/** Reads the state of a typed state machine without a query of its own. */
+import { CALL_RULES, type CallOptions, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
+import { TYPED_QUERY } from '../format/calls.ts';
+import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
+import { encodeValue } from '../values/index.ts';
+import { ask } from './outcomes.ts';
+
+/** Which page `readState` reads. */
+export interface StateOptions extends CallOptions {
+  /**
+   * Fields, keys and indexes, like `accounts.ada.holds[0]`. A key with a dot or bracket is quoted: `users["a@b.org"]`.
+   * @defaultValue the whole state
+   */
+  readonly path?: string | undefined;
+  /**
+   * How many entries to skip; of a string or bytes, how many characters or bytes.
+   * @defaultValue 0
+   */
+  readonly from?: number;
+  /**
+   * Most entries of the page, up to 10,000. A page of large entries has fewer.
+   * @defaultValue 100
+   */
+  readonly limit?: number;
+}
+
+const STEP = /(?:^|\.)([^.[\]]+)|\[([^"\]]+)\]|\["((?:[^"\\]|\\["\\])*)"\]/gy;
+
+const checkOptions = optionsCheck<StateOptions>({
+  ...CALL_RULES,
+  path: rules.rule(
+    'a path like accounts.ada.holds[0] or users["a@b.org"]',
+    (path) => typeof path === 'string' && path.replace(STEP, '') === '',
+  ),
+  from: rules.integer(0),
+  limit: rules.integer(1, MAX_PAGE_ENTRIES),
+});
+
+/** Throws BAD_OPTION. */
+export function stateQuery(options: StateOptions): Uint8Array {
+  checkOptions(options);
+  const { path = '', from = 0, limit = 100 } = options;
+  const steps = Array.from(
+    path.matchAll(STEP),
+    ([, field, index, quoted = '']) => field ?? index ?? quoted.replaceAll(/\\(.)/g, '$1'),
+  );
+  return Buffer.concat([Uint8Array.of(TYPED_QUERY.state), encodeValue({ steps, from, limit } satisfies StateRequest)]);
+}
+
+/**
+ * Reads a page of the live state, for a look inside. Each page is linearizable, but entries that are deleted between two pages
+ * shift the later one. `service` is a `Client` or a `WorkerNode`.
+ * @example const { value, next } = await readState(client, { path: 'accounts', limit: 20 });
+ * @throws BAD_OPTION if nothing is at the path, or the machine is not typed; and what `LogService.read` throws.
+ */
+export async function readState(service: LogService, options: StateOptions = {}): Promise<StatePage> {
+  checkArgument('service', service, rules.withMethods('a Client or a WorkerNode', 'read'));
+  const query = stateQuery(options);
+  const { path: _path, from: _from, limit: _limit, ...call } = options;
+  return (await ask(service, 'state', query, call)) as StatePage;
+}

@@ -1,0 +1,111 @@
+/**
+ * The worker's side of the trial of a deploy. A probe is a query that runs one handler on a copy of the state, and undoes what
+ * it did. So old and new code can be asked the same, and an idempotency key does not answer in the handler's place.
+ */
+import { crc32 } from 'node:zlib';
+import type { MachineRuntime } from '../../../service.ts';
+import { decodeValue, encodeValue } from '../values/index.ts';
+import {
+  type Call,
+  type CallOutcome,
+  decodeCalls,
+  decodeOutcomes,
+  type MachineDescription,
+  OUTCOME,
+  TYPED_COMMAND,
+  TYPED_QUERY,
+} from './calls.ts';
+
+/** Of each handler, so that a frequent one does not crowd out the others. */
+const PROBES_PER_NAME = 8;
+const MAX_GUESSES = 32;
+
+/** Follows the kind `probe`, as a value. If the handler returns, the outcome says whether it has returned a value. */
+export interface Probe {
+  readonly of: 'command' | 'query' | 'timer';
+  readonly name: string;
+  /** In the value format. */
+  readonly input: Uint8Array;
+  readonly nowMillis: number;
+}
+
+/** The first few of each name. */
+export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => string): Item[] {
+  const counts = new Map<string, number>();
+  return items.filter((item) => {
+    const count = counts.get(nameOf(item)) ?? 0;
+    counts.set(nameOf(item), count + 1);
+    return count < PROBES_PER_NAME;
+  });
+}
+
+const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
+
+export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
+  const { nowMillis } = recent;
+  const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
+  const probes: Uint8Array[] = [];
+  const commands = lastCalls(recent.commands, TYPED_COMMAND.calls);
+  const timers = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.timerProbes))).value) as Probe[];
+  const made: Probe[] = [
+    ...commands.map(({ name, input }): Probe => ({ of: 'command', name, input, nowMillis })),
+    ...lastCalls(recent.queries, TYPED_QUERY.query).map(
+      ({ name, input }): Probe => ({ of: 'query', name, input, nowMillis }),
+    ),
+    ...timers,
+  ];
+  for (const query of made.map(queryOf)) {
+    const { status } = await ask(query);
+    if (status === OUTCOME.returned || status === OUTCOME.refused) probes.push(query);
+  }
+  // Queries are not in the log, and a worker that was restarted with the new code may have seen none. But they tend to ask
+  // about what commands have named.
+  const { queries } = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.describe))).value) as MachineDescription;
+  const guesses = guessesFrom(commands);
+  for (const name of queries)
+    for (const input of guesses) {
+      const query = queryOf({ of: 'query', name, input, nowMillis });
+      const { status, value } = await ask(query);
+      if (status !== OUTCOME.returned || decodeValue(value) !== true) continue;
+      probes.push(query);
+      break;
+    }
+  return probes;
+};
+
+export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
+  const count = request[0] === TYPED_QUERY.probe ? 1 : callsIn(request, TYPED_COMMAND.calls).length;
+  if (count === 0 || answer.length === 0) return [];
+  return decodeOutcomes(answer, count).map(({ status, value }) =>
+    status === OUTCOME.failed
+      ? { failure: String(decodeValue(value)), checksum: 0 }
+      : { failure: null, checksum: status === OUTCOME.invalid ? status : crc32(value, status) },
+  );
+};
+
+const lastCalls = (requests: readonly Uint8Array[], kind: number): Call[] =>
+  fewOfEach(requests.flatMap((request) => callsIn(request, kind)).reverse(), ({ name }) => name);
+
+/** None if a client has sent something else. */
+function callsIn(request: Uint8Array, kind: number): Call[] {
+  try {
+    return request[0] === kind ? decodeCalls(request) : [];
+  } catch {
+    return [];
+  }
+}
+
+/** No input, and the input and its strings of one call of each command. A bare number could ask a query for endless work. */
+function guessesFrom(commands: readonly Call[]): Uint8Array[] {
+  const values = [...new Map(commands.map(({ name, input }) => [name, input])).values()].flatMap((input): unknown[] => {
+    try {
+      const value = decodeValue(input);
+      if (typeof value === 'string') return [value];
+      if (typeof value !== 'object' || value === null || Symbol.iterator in value) return [];
+      return [...Object.values(value).filter((field) => typeof field === 'string'), value];
+    } catch {
+      return [];
+    }
+  });
+  return [...new Set([undefined, ...values])].slice(0, MAX_GUESSES).map((value) => encodeValue(value));
+}

@@ -1,0 +1,158 @@
+/** Gives a command the clock and chance of its log entry, and keeps those of the host out of all else that a machine does. */
+import crypto from 'node:crypto';
+import os from 'node:os';
+import { Entry } from '../../../service.ts';
+import { callerIn, placeOf, tracedError } from './frames.ts';
+import { currentScope, forbid, isInMachine, LOADING, type Method, refuse, replace, within } from './scope.ts';
+import { nativeTemporal, type Zoned } from './temporal.ts';
+import { timeInUtc } from './time-zone.ts';
+
+const CRYPTO = [
+  'randomUUID',
+  'randomUUIDv7',
+  'randomBytes',
+  'randomInt',
+  'randomFill',
+  'randomFillSync',
+  'pseudoRandomBytes',
+  'generateKeySync',
+  'generateKeyPairSync',
+  'generatePrimeSync',
+];
+const NO_ENTRY = 'only a command has the clock and chance of the log, so pass the value in or keep it in the state';
+const USE_NOW = 'use context.now in a command';
+
+/** Before and after the dates of most programs. They differ in every field, and one lies in summer time. */
+const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
+/** A stack trace costs more than the parsing that has asked for the time. */
+const MAX_TRACED_READS = 8;
+
+/** The clock that libraries get within `timeless`. */
+interface MadeUpClock {
+  millis: number | 'present';
+  reads: number;
+  readonly traces: Error[];
+}
+
+let madeUp: MadeUpClock | null = null;
+let hostNow = Date.now;
+/** Libraries seed themselves while they load. They get the same seeds on every worker. */
+let loadingEntry = new Entry(0, 0, 0);
+
+export function resetLoadingEntry(): void {
+  loadingEntry = new Entry(0, 0, 0);
+}
+
+/**
+ * Runs `work`, which has no log entry and must be repeatable. Date libraries read the clock even to parse a complete date. If one
+ * does, `work` runs again at other times, and is refused unless all results are the same.
+ * `isLogged`: all workers must come to the same verdict, so the present is not among the times.
+ */
+export function timeless<Result>(
+  what: string,
+  work: () => Result,
+  { isSame, isLogged }: { isSame(one: Result, other: Result): boolean; isLogged: boolean },
+): Result {
+  const before = madeUp;
+  const clock: MadeUpClock = { millis: isLogged ? DISTANT_TIMES[0]! : 'present', reads: 0, traces: [] };
+  madeUp = clock;
+  try {
+    const result = within(what, work);
+    if (clock.reads === 0) return result;
+    clock.reads = MAX_TRACED_READS;
+    for (const millis of DISTANT_TIMES.slice(isLogged ? 1 : 0)) {
+      clock.millis = millis;
+      if (isSame(result, within(what, work))) continue;
+      const lines = [...new Set(clock.traces.map(placeOf))].join(', ');
+      within(what, () => refuse(`the present time, which a library reads (${lines}),`, NO_ENTRY));
+    }
+    return result;
+  } finally {
+    madeUp = before;
+  }
+}
+
+function now(what: string): number {
+  const scope = currentScope();
+  if (typeof scope === 'object') return scope?.timestampMillis ?? hostNow();
+  if (scope === LOADING) return entryWhileLoading(what)?.timestampMillis ?? hostNow();
+  if (madeUp === null) return refuse(what, NO_ENTRY);
+  if (madeUp.reads < MAX_TRACED_READS) {
+    const trace = tracedError();
+    if (callerIn(trace) === 'user') refuse(what, NO_ENTRY);
+    madeUp.traces.push(trace);
+  }
+  madeUp.reads++;
+  return madeUp.millis === 'present' ? hostNow() : madeUp.millis;
+}
+
+/** Null for Node.js and this package, which go on working while a module is loaded. */
+function entryWhileLoading(what: string): Entry | null {
+  const caller = callerIn(tracedError());
+  if (caller === 'user') refuse(what, NO_ENTRY);
+  return caller === 'library' ? loadingEntry : null;
+}
+
+export function guardClock(): void {
+  hostNow = Date.now;
+  replace(Date, 'now', () => now('Date.now()'));
+  const timeOf = (given: unknown[]): unknown => (given.length === 0 ? now('new Date()') : timeInUtc(given));
+  const guarded: DateConstructor = new Proxy(Date, {
+    construct: (target, given, made) =>
+      Reflect.construct(target, isInMachine() ? [timeOf(given)] : given, made === guarded ? target : made),
+    apply: (target) => (isInMachine() ? String(new target(now('Date()'))) : target()),
+  });
+  Date.prototype.constructor = guarded;
+  globalThis.Date = guarded;
+
+  forbid(performance, 'performance', ['now'], USE_NOW);
+  forbid(process.hrtime, 'process.hrtime', ['bigint'], USE_NOW);
+  forbid(process, 'process', ['hrtime', 'uptime', 'cpuUsage'], USE_NOW);
+  forbid(os, 'os', ['uptime'], USE_NOW);
+  guardFormats();
+  guardTemporalNow();
+}
+
+function guardFormats(): void {
+  const { prototype } = Intl.DateTimeFormat;
+  const dated = (date: unknown): unknown => (date === undefined ? now('formatting the present time') : date);
+  replace(prototype, 'formatToParts', (self, [date], original) => original.call(self, dated(date)));
+  const formatOf = Object.getOwnPropertyDescriptor(prototype, 'format')?.get as () => Method;
+  Object.defineProperty(prototype, 'format', {
+    get(this: unknown) {
+      const format = formatOf.call(this);
+      return (date: unknown) => format(isInMachine() ? dated(date) : date);
+    },
+  });
+}
+
+const PRESENT: Record<string, (zoned: Zoned) => unknown> = {
+  instant: (zoned) => zoned.toInstant(),
+  zonedDateTimeISO: (zoned) => zoned,
+  plainDateTimeISO: (zoned) => zoned.toPlainDateTime(),
+  plainDateISO: (zoned) => zoned.toPlainDate(),
+  plainTimeISO: (zoned) => zoned.toPlainTime(),
+};
+
+function guardTemporalNow(): void {
+  const temporal = nativeTemporal();
+  if (temporal === undefined) return;
+  const { Now, Instant } = temporal;
+  forbid(Now, 'Temporal.Now', Object.getOwnPropertyNames(Now), USE_NOW);
+  replace(Now, 'timeZoneId', () => 'UTC');
+  for (const [name, convert] of Object.entries(PRESENT))
+    replace(Now, name, (_, [zone = 'UTC']) =>
+      convert(Instant.fromEpochMilliseconds(now(`Temporal.Now.${name}()`)).toZonedDateTimeISO(zone)),
+    );
+}
+
+export function guardChance(): void {
+  replace(Math, 'random', (_self, _given, original) => {
+    const scope = currentScope();
+    const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;
+    return typeof entry === 'string' ? refuse('Math.random()', NO_ENTRY) : (entry?.random() ?? original());
+  });
+  const remedy = 'pass ids and secrets in as input, or use context.random() in a command';
+  forbid(crypto, 'crypto', CRYPTO, remedy);
+  forbid(Object.getPrototypeOf(crypto.webcrypto), 'crypto', ['randomUUID', 'getRandomValues'], remedy);
+}

@@ -1,0 +1,77 @@
+/** Knows which part of a machine runs, and lets a guard stand in for a function of the host meanwhile. */
+import type { EntryContext } from '../../../service.ts';
+import { callerIn, placeOf, tracedError } from './frames.ts';
+
+/** The entry that is applied, or else the name of what runs without one, such as "a query". */
+type Scope = EntryContext | string;
+
+export type Method = (this: unknown, ...parameters: unknown[]) => unknown;
+
+export const LOADING = 'the top level of a module';
+
+let scope: Scope | null = null;
+let refusals = 0;
+let lastRefusal: Error | null = null;
+
+export const currentScope = (): Scope | null => scope;
+export const isInMachine = (): boolean => scope !== null;
+
+export async function withinLoading<Result>(load: () => Promise<Result>): Promise<Result> {
+  scope = LOADING;
+  try {
+    return await load();
+  } finally {
+    scope = null;
+  }
+}
+
+export function within<Result>(next: Scope, work: () => Result): Result {
+  const before = scope;
+  scope = next;
+  try {
+    return work();
+  } finally {
+    scope = before;
+  }
+}
+
+/** Grows with each refusal, also if the machine catches it. */
+export const refusalCount = (): number => refusals;
+
+/** The last refusal, if there was one since `refusalCount` has returned `count`. */
+export const refusalSince = (count: number): Error | null => (refusals > count ? lastRefusal : null);
+
+export function refuse(what: string, remedy: string): never {
+  const where = typeof scope === 'string' ? scope : 'a command';
+  const error = tracedError(`${what} would differ between workers, and is not available in ${where}; ${remedy}`);
+  // Nothing catches an error at the top level that could add the place.
+  if (scope === LOADING) error.message += ` (${placeOf(error)})`;
+  refusals++;
+  lastRefusal = error;
+  throw error;
+}
+
+/** Libraries draw ids and start stopwatches while they load, so there only the user's own files are refused. */
+export function forbid(owner: object, ownerName: string, names: readonly string[], remedy: string): void {
+  for (const name of names)
+    replace(owner, name, (self, given, original) =>
+      scope === LOADING && callerIn(tracedError()) !== 'user'
+        ? original.apply(self, given)
+        : refuse(`${ownerName}.${name}()`, remedy),
+    );
+}
+
+/** Lets `inside` stand in for a method within a machine. Does nothing if this version of Node.js has no such method. */
+export function replace(
+  owner: object,
+  name: string,
+  inside: (self: unknown, given: unknown[], original: Method) => unknown,
+): void {
+  const original: unknown = Reflect.get(owner, name);
+  if (typeof original !== 'function') return;
+  function guarded(this: unknown, ...given: unknown[]): unknown {
+    return scope === null ? (original as Method).apply(this, given) : inside(this, given, original as Method);
+  }
+  Object.defineProperties(guarded, Object.getOwnPropertyDescriptors(original));
+  Object.defineProperty(owner, name, { value: guarded, writable: true, configurable: true });
+}

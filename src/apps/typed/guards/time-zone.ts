@@ -1,0 +1,90 @@
+/** Hosts may be in different time zones, so inside a machine local time is UTC. */
+import { types } from 'node:util';
+import { isInMachine, type Method, replace } from './scope.ts';
+import { nativeTemporal } from './temporal.ts';
+
+const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Day', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
+/** What `toUTCString` gives, and how the local texts are made of its parts. */
+const UTC_TEXT = /^(\w+), (\d+) (\w+) (\S+) (\S+) GMT$/;
+const DATE_TEXTS = {
+  toString: '$1 $3 $2 $4 $5 GMT+0000 (Coordinated Universal Time)',
+  toDateString: '$1 $3 $2 $4',
+  toTimeString: '$5 GMT+0000 (Coordinated Universal Time)',
+};
+const ISO_DATE = /^(\d{4}|[+-]\d{6})(-\d\d){0,2}$/;
+const ISO_TIME = /^(?:\d{4}|[+-]\d{6})(?:-\d\d){0,2}T[\d:.]+(Z|[+-][\d:]+)?$/i;
+/** In any other text: the name of a zone, an offset after that name, and an offset after the time. */
+const ZONE_NAME = /(?<![a-z])(Z|GMT|UTC?|[ECMP][SD]T)(?![a-z])\s*([+-]\d+(?::\d+)?)?/i;
+const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
+
+const { parse, UTC } = Date;
+
+/** V8 is always told a zone at the end, where it wins. So a text that is misjudged here still means the same on all hosts. */
+function parseInUtc(given: string): number {
+  const [text = ''] = given.split('\0', 1); // V8 reads no further.
+  const iso = ISO_TIME.exec(text);
+  const time = iso ? parse(iso[1] ? text : `${text}Z`) : ISO_DATE.test(text) ? parse(`${text}T00:00Z`) : Number.NaN;
+  if (!Number.isNaN(time)) return time;
+  const bare = withoutComments(text);
+  // Words before the first number mean nothing to V8.
+  const [, name = 'UTC', offset = OFFSET.exec(bare)?.[1] ?? ''] = ZONE_NAME.exec(bare.replace(/^\D+/, '')) ?? [];
+  return parse(`${bare} ${name}${offset}`);
+}
+
+/** V8 skips what is in parentheses, even if they are never closed. */
+function withoutComments(text: string): string {
+  let bare = '';
+  let depth = 0;
+  for (const character of text) {
+    if (character === '(') depth++;
+    bare += depth === 0 ? character : ' ';
+    if (character === ')' && depth > 0) depth--;
+  }
+  return bare;
+}
+
+/** What to give to `new Date` in place of these arguments. */
+export function timeInUtc(given: unknown[]): unknown {
+  if (given.length > 1) return Reflect.apply(UTC, Date, given);
+  const value = typeof given[0] === 'number' || types.isDate(given[0]) ? given[0] : primitiveOf(given[0]);
+  return typeof value === 'string' ? parseInUtc(value) : value;
+}
+
+/** The language's own conversion, by which an array or an object of a library can turn out to be a text. */
+function primitiveOf(value: unknown): unknown {
+  if (Object(value) !== value) return value;
+  const own: Method | undefined = Reflect.get(value as object, Symbol.toPrimitive);
+  return own ? own.call(value, 'default') : Date.prototype[Symbol.toPrimitive].call(value, 'number');
+}
+
+/** The arguments of a function that formats a date. Options may be inherited, and `timeZone` may be there but undefined. */
+function inUtc([locale = 'en-US', options = {}]: unknown[]): unknown[] {
+  if (options === null || Object(options).timeZone !== undefined) return [locale, options];
+  return [locale, Object.create(Object(options), { timeZone: { value: 'UTC', enumerable: true } })];
+}
+
+export function guardTimeZone(): void {
+  const prototype = Date.prototype as unknown as Record<string, Method>;
+  replace(Date, 'parse', (_, [text]) => parseInUtc(String(text)));
+  for (const field of DATE_FIELDS)
+    for (const verb of ['get', 'set']) {
+      const universal = prototype[`${verb}UTC${field}`];
+      replace(prototype, verb + field, (self, given) => universal?.apply(self, given));
+    }
+  replace(prototype, 'getYear', (self) => (self as Date).getUTCFullYear() - 1900);
+  replace(prototype, 'setYear', (self, [year]) =>
+    (self as Date).setUTCFullYear(new Date(UTC(Number(year))).getUTCFullYear()),
+  );
+  replace(prototype, 'getTimezoneOffset', (self) => (Number.isNaN((self as Date).getTime()) ? Number.NaN : 0));
+  for (const [name, pattern] of Object.entries(DATE_TEXTS))
+    replace(prototype, name, (self) => (self as Date).toUTCString().replace(UTC_TEXT, pattern));
+
+  for (const owner of [prototype, nativeTemporal()?.Instant.prototype ?? Object.create(null)])
+    for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'])
+      replace(owner, name, (self, given, original) => original.apply(self, inUtc(given)));
+  Intl.DateTimeFormat = new Proxy(Intl.DateTimeFormat, {
+    construct: (target, given, made) => Reflect.construct(target, isInMachine() ? inUtc(given) : given, made),
+    apply: (target, self, given) => Reflect.apply(target, self, isInMachine() ? inUtc(given) : given),
+  });
+  Intl.DateTimeFormat.prototype.constructor = Intl.DateTimeFormat;
+}

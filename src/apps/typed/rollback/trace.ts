@@ -1,0 +1,93 @@
+/** What one run of a handler has taken from outside the state, and checksums of what it has shown there. */
+import { crc32 } from 'node:zlib';
+import { codec, type Entry } from '../../../service.ts';
+import { CALL_NAME } from '../format/calls.ts';
+import type { CommandContext, Handler } from '../format/definition.ts';
+import { encodeValue } from '../values/index.ts';
+
+const { ascii, bytes, flag, list, struct, u32, u64 } = codec;
+
+export const TEXT = bytes(u32).convert(
+  (text) => Buffer.from(text).toString(),
+  (text) => Buffer.from(text),
+);
+
+/** A command or timer that has taken effect. */
+export const RUN = struct({
+  index: u64,
+  timestampMillis: u64,
+  /** The entry's seed at the start, and after each `after` and `emit`: their schemas may draw numbers, and a replay runs none. */
+  seeds: list(u32, u32),
+  isTimer: flag,
+  name: ascii(CALL_NAME),
+  key: TEXT,
+  input: bytes(u32),
+  /** What each `cancel` has returned. */
+  cancelled: list(u32, flag),
+  sums: struct({ input: u32, result: u32, events: u32, timers: u32 }),
+});
+export type Run = codec.ValueOf<typeof RUN>;
+
+export class Trace {
+  readonly seeds: number[];
+  readonly cancelled: boolean[] = [];
+  readonly #sums = { input: 0, events: 0, timers: 0 };
+  readonly #entry: Entry;
+
+  constructor(entry: Entry) {
+    this.#entry = entry;
+    this.seeds = [entry.seed];
+  }
+
+  /** `input` is what the schema has made of it, so that a field which an older schema strips shows as a difference. */
+  run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
+    this.#add('input', input);
+    const traced: CommandContext = {
+      get now() {
+        return context.now;
+      },
+      get index() {
+        return context.index;
+      },
+      random: context.random,
+      after: (millis, name, input, options) => {
+        context.after(millis, name, input, options);
+        this.seeds.push(this.#entry.seed);
+        this.#add('timers', [millis, name, input, options?.id]);
+      },
+      cancel: (id) => {
+        const wasPending = context.cancel(id);
+        this.cancelled.push(wasPending);
+        this.#add('timers', id);
+        return wasPending;
+      },
+      emit: (log, event) => {
+        context.emit(log, event);
+        this.seeds.push(this.#entry.seed);
+        this.#add('events', [log, event]);
+      },
+    };
+    return handler.run(state as never, input as never, Object.freeze(traced) as never);
+  }
+
+  sums(result: Uint8Array): Run['sums'] {
+    return { ...this.#sums, result: crc32(result) };
+  }
+
+  #add(part: 'input' | 'events' | 'timers', value: unknown): void {
+    this.#sums[part] = crc32(comparable(value), this.#sums[part]);
+  }
+}
+
+/** A schema may make instances of classes, and an event may hold them. To be traced must not make such a command fail. */
+function comparable(value: unknown): Uint8Array | string {
+  try {
+    return encodeValue(value);
+  } catch {
+    try {
+      return JSON.stringify(value) ?? '?';
+    } catch {
+      return '?';
+    }
+  }
+}

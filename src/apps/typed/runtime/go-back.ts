@@ -1,0 +1,153 @@
+/**
+ * Old code takes the state from before a migration, and runs on it again what has taken effect since. It must change nothing
+ * else: events, timers and idempotency keys are what others have seen, or were promised, so they stay as they are.
+ */
+import { type CodeChange, Entry, formatCounted } from '../../../service.ts';
+import { type CallOutcome, OUTCOME } from '../format/calls.ts';
+import type { CheckedDefinition, CommandContext, Handler } from '../format/definition.ts';
+import { isRefusal } from '../format/refusal.ts';
+import {
+  type Consent,
+  groupKey,
+  type RollbackAnswer,
+  type RollbackCall,
+  type RollbackGroup,
+} from '../format/rollback.ts';
+import type { KeptStates, Past } from '../rollback/kept-states.ts';
+import { type Run, Trace } from '../rollback/trace.ts';
+import type { Timer } from '../timers/queue.ts';
+import { decodeValue, type Store } from '../values/index.ts';
+import { within } from './ambient.ts';
+import { outcomeOf, Rejection, returned, validated } from './outcomes.ts';
+
+const MAX_LISTED_BYTES = 1.5 * 1024 * 1024;
+/** What a listed call takes at most besides its name, key and input. */
+const CALL_BYTES = 160;
+const COMPARED = ['input', 'result', 'events', 'timers'] as const;
+
+/** A report is part of the state, so `why` never quotes an error: versions of Node.js word theirs differently. */
+type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
+
+/** Throws, with the remedy, unless the state of this code's version is kept. */
+export function pastOf({ version }: CheckedDefinition, from: number, kept: KeptStates): Past {
+  const past = kept.take(version);
+  if (past !== null) return past;
+  throw new Error(
+    `the state has version ${from}, and this code has version ${version}, of which no state is kept; to go back, deploy it as version ${from + 1}, with a migration`,
+  );
+}
+
+/** Brings `past.store` up to date, and leaves the report in `kept`. */
+export function goBack(
+  definition: CheckedDefinition,
+  from: number,
+  past: Past,
+  kept: KeptStates,
+  pending: Iterable<Timer>,
+  change?: CodeChange,
+): void {
+  const groups = new Map<string, RollbackGroup>();
+  const tally = (name: string, verdict: Verdict, count = 1): void => {
+    const key = groupKey({ name, ...verdict });
+    groups.set(key, { name, ...verdict, count: (groups.get(key)?.count ?? 0) + count });
+  };
+  const calls: RollbackCall<Uint8Array>[] = [];
+  for (const run of past.runs) {
+    change?.progressed();
+    const { name, index, key, input } = run;
+    const verdict = replay(definition, past.store, run);
+    tally(name, verdict);
+    if (verdict.fate !== 'replayed') calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
+    // A state from before an earlier migration needs it too.
+    if (verdict.fate !== 'lost') kept.record(run);
+  }
+  for (const [name, count] of past.unrecorded)
+    tally(name, { fate: 'lost', why: 'it came after rollback.maxCalls was reached' }, count);
+  for (const { command, input, dueMillis } of pending) {
+    try {
+      within(new Entry(0, 0, dueMillis), () =>
+        validated(handlerOf(definition, command, true), command, decodeValue(input)),
+      );
+    } catch (error) {
+      tally(command, { fate: 'stranded', why: whyNot(error) });
+    }
+  }
+  kept.wentBack({ from, to: definition.version, groups: [...groups.values()], calls: listed(calls) });
+}
+
+export const describeKept = ({ version }: CheckedDefinition, { kept, last }: KeptStates): CallOutcome =>
+  outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
+
+/** Asked of code before an ordinary deploy. A worker that was started with a stale image must not undo what clients have done. */
+export function checkNothingUndone({ fresh }: KeptStates): void {
+  if (fresh === null || fresh.groups.length === 0) return;
+  throw new Error(
+    `the state has version ${fresh.from}, and this code has version ${fresh.to}; commands have followed the migration, so go back with \`scriptorium rollback ${fresh.to}\``,
+  );
+}
+
+/** Asked of old code before a rollback. Clients go on calling after it was planned, so groups may grow, but no loss may be new. */
+export function checkConsent({ fresh }: KeptStates, { from, to, groups }: Consent): void {
+  if (fresh?.from !== from || fresh.to !== to)
+    throw new Error(`it would not go back from version ${from} to ${to}; plan the rollback again`);
+  const planned = new Set(groups.map(groupKey));
+  const other = fresh.groups.find((group) => group.fate !== 'replayed' && !planned.has(groupKey(group)));
+  if (other === undefined) return;
+  throw new Error(
+    `the plan lacks ${formatCounted(other.count, 'call')} of ${other.name} (${other.fate}: ${other.why}); plan the rollback again`,
+  );
+}
+
+function replay(definition: CheckedDefinition, store: Store, run: Run): Verdict {
+  const entry = new Entry(run.index, 0, run.timestampMillis);
+  entry.seed = run.seeds[0] ?? 0;
+  const trace = new Trace(entry);
+  const skip = (): void => {
+    entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
+  };
+  const context: CommandContext = {
+    now: run.timestampMillis,
+    index: run.index,
+    random: () => entry.random(),
+    after: skip,
+    cancel: () => run.cancelled[trace.cancelled.length] ?? false,
+    emit: skip,
+  };
+  try {
+    const handler = handlerOf(definition, run.name, run.isTimer);
+    const { value } = within(entry, () => {
+      const input = validated(handler, run.name, decodeValue(run.input));
+      return store.transact((state) => {
+        const result = trace.run(handler, state, input, context);
+        return returned(run.isTimer && !(result instanceof Promise) ? undefined : result, Number.POSITIVE_INFINITY);
+      });
+    });
+    const sums = trace.sums(value);
+    const others = COMPARED.filter((part) => sums[part] !== run.sums[part]);
+    if (others.length === 0) return { fate: 'replayed', why: '' };
+    return { fate: 'differs', why: `the old code differs in its ${others.join(', ')}` };
+  } catch (error) {
+    return { fate: 'lost', why: whyNot(error) };
+  }
+}
+
+function handlerOf({ commands, timers }: CheckedDefinition, name: string, isTimer: boolean): Handler {
+  const handler = commands[name] ?? (isTimer ? timers[name] : undefined);
+  if (handler === undefined) throw new Rejection(OUTCOME.unknown, name);
+  return handler;
+}
+
+function whyNot(error: unknown): string {
+  if (!(error instanceof Rejection)) return isRefusal(error) ? 'the old code refuses it' : 'the old code throws';
+  return error.outcome.status === OUTCOME.unknown ? 'the old code lacks it' : 'the old schema refuses its input';
+}
+
+function listed(calls: readonly RollbackCall<Uint8Array>[]): RollbackCall<Uint8Array>[] {
+  let bytes = 0;
+  return calls
+    .toSorted((one, other) => Number(other.fate === 'lost') - Number(one.fate === 'lost'))
+    .filter(({ name, key, input }) => {
+      bytes += CALL_BYTES + name.length + Buffer.byteLength(key) + input.length;
+      return bytes <= MAX_LISTED_BYTES;
+    });
+}

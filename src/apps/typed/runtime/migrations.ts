@@ -1,0 +1,167 @@
+/** Brings the state of other code into the shape of this code, and tells whether the result looks like a slip. */
+import type { CheckedDefinition } from '../format/definition.ts';
+import { Store } from '../values/index.ts';
+import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
+import { timeless } from './ambient.ts';
+import { Census } from './census.ts';
+import { describeThrown, isAbandoned } from './outcomes.ts';
+
+type Fields = Record<string, unknown>;
+type Migration = CheckedDefinition['migrations'][number];
+
+const CONTAINERS: Readonly<Record<string, string>> = {
+  object: 'an object',
+  dictionary: 'an object',
+  array: 'an array',
+  map: 'a Map',
+  set: 'a Set',
+};
+
+/** A state, and what the code that wrote it has declared. */
+interface Inherited {
+  readonly store: Store;
+  readonly version: number;
+  /** Of its `state()`. They tell a field that is new from one that a command has deleted. */
+  readonly fields: readonly string[];
+}
+
+interface Adopted {
+  readonly store: Store;
+  /** Why a deploy must not go on; null if it may. It is not thrown, so that a dry run can still show the state. */
+  readonly misfit: string | null;
+}
+
+export const initialStore = ({ state }: CheckedDefinition): Store => made('the initial state', state).store;
+
+/** The top-level fields; none if the state is an array, Map or Set. */
+export const fieldsOf = (store: Store): string[] =>
+  store.view((state) => (Symbol.iterator in (state as object) ? [] : Object.keys(state as object)));
+
+/** Runs the missing migrations, and adds those `declared` fields that are new. Throws, with the remedy, if there is no result. */
+export function adopt(old: Inherited, definition: CheckedDefinition, declared: readonly string[]): Adopted {
+  const known = new Set(old.fields);
+  const added = declared.filter((field) => !known.has(field));
+  const isMigrated = old.version !== definition.version;
+  if (!isMigrated && added.length === 0) return { store: old.store, misfit: null };
+  const defaults = initialStore(definition).copy() as Fields;
+  const { store, misfit } = isMigrated ? migrate(old, definition, defaults) : { store: old.store, misfit: null };
+  const missing = added.filter((field) => !has(store, field));
+  const needed = missing.filter((field) => defaults[field] !== undefined);
+  store.transact((state) => {
+    for (const field of missing) (state as Fields)[field] = defaults[field];
+  });
+  const dropped = old.fields.filter((field) => !Object.hasOwn(defaults, field) && has(old.store, field));
+  if (misfit !== null || needed.length === 0 || dropped.length === 0) return { store, misfit };
+  const remedy = isMigrated
+    ? `return it from migrations.${definition.version}`
+    : `move the data in a migration to \`version: ${definition.version + 1}\``;
+  const renamed = `the state lacks ${needed.join(', ')}, and \`state()\` no longer has ${dropped.join(', ')}`;
+  return { store, misfit: `${renamed}, so a default would take the place of data; ${remedy}` };
+}
+
+const has = (store: Store, field: string): boolean => store.view((state) => Object.hasOwn(state as object, field));
+
+function migrate(old: Inherited, { version, migrations }: CheckedDefinition, defaults: Fields): Adopted {
+  const from = old.version;
+  let { store } = old;
+  let state = store.copy() as Fields;
+  const before = new Census(state);
+  const emptyBefore = new Set(emptyFieldsOf(state));
+  const steps: Migration[] = [];
+  for (let to = from + 1; to <= version; to++) {
+    const migration = migrations[to];
+    if (migration === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
+    // A result may hold one object in two places. The next migration finds two, as it would in a deploy of its own.
+    steps.push(migration);
+    const unused = to === from + 1 ? [state] : [];
+    ({ state, store } = made(`the migration to version ${to}`, () =>
+      migration((unused.pop() ?? store.copy()) as never),
+    ));
+  }
+  const after = new Census(state);
+  const isEmptied =
+    emptyFieldsOf(state).some((field) => !emptyBefore.has(field)) && after.goneSince(before) !== undefined;
+  const slip =
+    findOtherKind(state, defaults, 'state') ??
+    findOtherField(state, defaults, old.store) ??
+    after.findLoss(before, new Census(defaults)) ??
+    (isEmptied ? findMisread(old.store, steps) : null);
+  return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
+}
+
+/** Libraries look for these on any object. */
+const FEATURES = ['toJSON', 'length', 'then'];
+
+const emptyFieldsOf = (state: Fields): string[] =>
+  Object.entries(state).flatMap(([field, value]) =>
+    containerOf(value) !== undefined && sizeOf(value as object, kindOf(value as object) as ContainerKind) === 0
+      ? [field]
+      : [],
+  );
+
+/**
+ * `new Map(old.acounts)` is empty, like a Map that was cleared on purpose. To tell them apart, the migrations run once more, and
+ * are watched. The run that counts gets no proxy, which not all code can take.
+ */
+function findMisread(old: Store, steps: readonly Migration[]): string | null {
+  let absent: string | undefined;
+  const get = (target: object, field: string | symbol): unknown => {
+    if (typeof field === 'string' && !(field in target) && !FEATURES.includes(field)) absent ??= field;
+    return Reflect.get(target, field);
+  };
+  try {
+    timeless(
+      'a migration',
+      () => steps.reduce((state, step) => step(new Proxy(state, { get }) as never), old.copy() as object),
+      { isSame: () => true, isLogged: true },
+    );
+  } catch {
+    // It cannot be watched any further.
+  }
+  if (absent === undefined) return null;
+  return `values have vanished, and it has read ${absent}, which the old state lacks; correct that name, or ask \`'${absent}' in old\` first`;
+}
+
+const containerOf = (value: unknown): string | undefined =>
+  typeof value === 'object' && value !== null ? CONTAINERS[kindOf(value)] : undefined;
+
+/** Only containers are compared: a field that begins as null or as a string may well become something else. */
+function findOtherKind(value: unknown, initial: unknown, path: string): string | null {
+  const [found, expected] = [containerOf(value), containerOf(initial)];
+  if (found === undefined || expected === undefined) return null;
+  if (found !== expected) return `${path} is ${found}, and \`state()\` has ${expected} there`;
+  if (found !== CONTAINERS.object) return null;
+  for (const [field, below] of Object.entries(initial as Fields)) {
+    const other = findOtherKind((value as Fields)[field], below, `${path}.${field}`);
+    if (other !== null) return other;
+  }
+  return null;
+}
+
+/** Only the top level can be judged: below it, keys are data as often as they are fields. */
+function findOtherField(state: Fields, defaults: Fields, old: Store): string | null {
+  const declared = Object.keys(defaults);
+  if (Array.isArray(defaults) || declared.length === 0) return null;
+  const lost = declared.find(
+    (field) => defaults[field] !== undefined && !Object.hasOwn(state, field) && has(old, field),
+  );
+  if (lost !== undefined) return `the state lacks ${lost}, which it had before; return it from the migration`;
+  const stray = Object.keys(state).find((field) => !Object.hasOwn(defaults, field) && !has(old, field));
+  return stray === undefined ? null : `the state has a new field ${stray}; correct its name, or add it to \`state()\``;
+}
+
+/** `make` may be called twice. */
+function made(what: string, make: () => unknown): { state: Fields; store: Store } {
+  const run = () => {
+    const state = make();
+    if (isAbandoned(state)) throw new TypeError('it has returned a promise; a state machine cannot wait');
+    if (typeof state !== 'object' || state === null)
+      throw new TypeError('it must return the state, which is an object');
+    return { state: state as Fields, store: new Store<unknown>(state) };
+  };
+  try {
+    return timeless(what, run, { isSame: (one, other) => one.store.digest() === other.store.digest(), isLogged: true });
+  } catch (cause) {
+    throw new Error(`${what} has failed: ${describeThrown(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,105 @@
+/** Shows a part of the state in an answer of bounded size. It reads the store's nodes, since a draft lists all keys at once. */
+import { type CallOutcome, OUTCOME } from '../format/calls.ts';
+import type { CheckedDefinition } from '../format/definition.ts';
+import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
+import { isIndex, stepTo } from '../values/kinds.ts';
+import { Container, Leaf, List, type Table } from '../values/nodes.ts';
+import { unwrap } from '../values/walk.ts';
+import { outcomeOf } from './outcomes.ts';
+import type { Parts } from './parts.ts';
+
+/** A character or byte weighs 1, and any value this much more. */
+const VALUE_WEIGHT = 16;
+const ENTRY_WEIGHT = 4096;
+const PAGE_WEIGHT = 512 * 1024;
+const TEXT_PAGE_LENGTH = 65_536;
+
+type Pair = [key: unknown, value: unknown];
+
+export function statePage({ version }: CheckedDefinition, { store }: Parts, request: StateRequest): CallOutcome {
+  return store.view((state) => {
+    let [node, path]: [unknown, string] = [unwrap(state as object), 'state'];
+    for (const step of request.steps) {
+      const found = node instanceof Container ? find(node, step) : undefined;
+      if (found === undefined) return outcomeOf(OUTCOME.unknown, `${path} has no ${JSON.stringify(step)}`);
+      path += stepTo((node as Container).kind, found[0]);
+      node = found[1];
+    }
+    return outcomeOf(OUTCOME.returned, { version, ...new PageWriter().page(node, request) } satisfies StatePage);
+  });
+}
+
+/** A step is text, so it also stands for the number, bigint or other primitive that is written so. */
+function find(node: Container, step: string): Pair | undefined {
+  if (node instanceof List)
+    return isIndex(step) && Number(step) < node.size ? [Number(step), node.slots[node.head + Number(step)]] : undefined;
+  const keys = [step, Number(step), /^-?\d{1,1000}$/.test(step) && BigInt(step), true, false, null, undefined];
+  const [entry] = keys.flatMap((key) => (String(key) === step && (node as Table).find(key)) || []);
+  return entry && [entry.key, node.kind === 'set' ? entry.key : entry.value];
+}
+
+function* pairsOf(node: Container, from: number): Generator<Pair> {
+  if (node instanceof List) {
+    for (let index = from; index < node.size; index++) yield [index, node.slots[node.head + index]];
+    return;
+  }
+  let position = 0;
+  for (const { key, value } of (node as Table).entries())
+    if (position++ >= from) yield [key, node.kind === 'set' ? key : value];
+}
+
+function assembled({ kind }: Container, pairs: readonly Pair[]): object {
+  if (kind === 'map') return new Map(pairs);
+  const values = pairs.map(([, value]) => value);
+  return kind === 'array' ? values : kind === 'set' ? new Set(values) : Object.fromEntries(pairs);
+}
+
+const isText = (value: unknown): value is string | Uint8Array =>
+  typeof value === 'string' || value instanceof Uint8Array;
+
+class PageWriter {
+  #weight = 0;
+  #isAbridged = false;
+
+  page(node: unknown, { from, limit }: StateRequest): Omit<StatePage, 'version'> {
+    const pageOf = (value: unknown, size: number | null, count: number) => {
+      const next = size !== null && from + count < size ? from + count : null;
+      return { value, size, next, isAbridged: this.#isAbridged };
+    };
+    const value = node instanceof Leaf ? node.value : node;
+    if (isText(value)) return pageOf(value.slice(from, from + TEXT_PAGE_LENGTH), value.length, TEXT_PAGE_LENGTH);
+    if (!(value instanceof Container)) return pageOf(value, null, 0);
+    const pairs: Pair[] = [];
+    for (const pair of pairsOf(value, from)) {
+      if (pairs.length >= Math.min(limit, MAX_PAGE_ENTRIES) || this.#weight >= PAGE_WEIGHT) break;
+      pairs.push(this.#pair(pair, this.#weight + ENTRY_WEIGHT));
+    }
+    return pageOf(assembled(value, pairs), value.size, pairs.length);
+  }
+
+  #pair([key, value]: Pair, maxWeight: number): Pair {
+    return [this.#copy(key, maxWeight), this.#copy(value, maxWeight)];
+  }
+
+  /** Containers end where the page has reached `maxWeight`. */
+  #copy(node: unknown, maxWeight: number): unknown {
+    const value = node instanceof Leaf ? node.value : node;
+    this.#weight += VALUE_WEIGHT + (isText(value) ? Math.min(value.length, ENTRY_WEIGHT) : 0);
+    if (isText(value) && value.length > ENTRY_WEIGHT) {
+      const start = typeof value === 'string' ? value.slice(0, ENTRY_WEIGHT) : '';
+      return start + this.#more(value.length - start.length);
+    }
+    if (!(value instanceof Container)) return value;
+    const pairs: Pair[] = [];
+    for (const pair of pairsOf(value, 0)) {
+      if (this.#weight >= maxWeight) return assembled(value, [...pairs, ['…', this.#more(value.size - pairs.length)]]);
+      pairs.push(this.#pair(pair, maxWeight));
+    }
+    return assembled(value, pairs);
+  }
+
+  #more(count: number): string {
+    this.#isAbridged = true;
+    return `… ${count} more`;
+  }
+}

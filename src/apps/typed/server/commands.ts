@@ -1,0 +1,38 @@
+/** The service that shows which typed state machine runs, and what became of the calls of its commands. */
+import { formatCount, type Service, type ServiceStatus } from '../../../service.ts';
+import { type CallsReport, commandFigures } from '../format/call-counts.ts';
+
+/** Even with the longest names, so many fit the status of a service. */
+const MAX_SHOWN = 50;
+
+export function commandsService(): Service {
+  let last: CallsReport | undefined;
+  return {
+    applied(report: CallsReport | undefined) {
+      last = report;
+    },
+    status: () => last && statusOf(last),
+  };
+}
+
+function statusOf(report: CallsReport): ServiceStatus {
+  const { name, version } = report;
+  const all = commandFigures(report).sort((one, other) => other.calls - one.calls);
+  const commands = all.slice(0, MAX_SHOWN);
+  return {
+    figures: { name, version, commands },
+    lines: [],
+    tiles: [{ label: 'State machine', value: name, note: `version ${version}`, health: 'good' }],
+    tables: [
+      {
+        title: 'Calls since the code was loaded',
+        head: ['command', 'calls', 'refused', 'failed'],
+        rows: commands.map(({ name, calls, refused, failed }) => ({
+          health: failed > 0 ? 'warning' : 'good',
+          why: '',
+          cells: [name, ...[calls, refused, failed].map(formatCount)],
+        })),
+      },
+    ],
+  };
+}

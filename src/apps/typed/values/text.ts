@@ -1,0 +1,77 @@
+/** Converts between text and bytes. Most texts are short and ASCII, and for those a loop is faster than a call into Node.js. */
+
+export const SHORT_TEXT = 64;
+
+/** An array for each length. One call of `fromCharCode` makes a flat string, where `+=` makes a string for each character. */
+const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+/** Undefined unless the bytes are few, and all ASCII. */
+export function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string | undefined {
+  if (length > SHORT_TEXT) return undefined;
+  const codes = CODES[length]!;
+  for (let at = 0; at < length; at++) {
+    const code = bytes[start + at]!;
+    if (code > 127) return undefined;
+    codes[at] = code;
+  }
+  return String.fromCharCode.apply(null, codes);
+}
+
+export const utf8At = (bytes: Uint8Array, start: number, length: number): string =>
+  shortAsciiAt(bytes, start, length) ?? Buffer.from(bytes.buffer, bytes.byteOffset + start, length).toString();
+
+export const latin1Of = (bytes: Uint8Array): string =>
+  shortAsciiAt(bytes, 0, bytes.length) ?? Buffer.from(bytes).toString('latin1');
+
+export function utf8Length(text: string): number {
+  if (text.length > SHORT_TEXT) return Buffer.byteLength(text);
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 127) return Buffer.byteLength(text);
+  return text.length;
+}
+
+/** There must be room for it. Returns where it ends. */
+export function writeUtf8(text: string, target: Buffer, start: number): number {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 127) return start + target.write(text, start);
+    target[start + at] = code;
+  }
+  return start + text.length;
+}
+
+/** There must be room for them. Returns where they end. */
+export function copyBytes(bytes: Uint8Array, target: Uint8Array, start: number): number {
+  target.set(bytes, start);
+  return start + bytes.length;
+}
+
+const recentNames = Array.from({ length: 1024 }, () => '');
+
+/** Like `shortAsciiAt`, for the names of properties. They recur, and V8 must look up each new string that is used as one. */
+export function nameAt(bytes: Uint8Array, start: number, length: number): string | undefined {
+  let hash = 0;
+  for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;
+  const slot = hash & (recentNames.length - 1);
+  const recent = recentNames[slot]!;
+  let same = 0;
+  while (same < length && same < recent.length && recent.charCodeAt(same) === bytes[start + same]) same++;
+  if (same === length && same === recent.length) return recent;
+  const name = shortAsciiAt(bytes, start, length);
+  if (name !== undefined) recentNames[slot] = name;
+  return name;
+}
+
+const POOL_BYTES = 16 * 1024;
+let pool = new ArrayBuffer(POOL_BYTES);
+let poolUsed = 0;
+
+/** New bytes for a short life. An `ArrayBuffer` of their own would cost more than to fill them. */
+export function pooled(length: number): Uint8Array {
+  if (length > POOL_BYTES / 8) return new Uint8Array(length);
+  if (poolUsed + length > POOL_BYTES) {
+    pool = new ArrayBuffer(POOL_BYTES);
+    poolUsed = 0;
+  }
+  poolUsed += length;
+  return new Uint8Array(pool, poolUsed - length, length);
+}

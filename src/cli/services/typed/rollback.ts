@@ -1,0 +1,65 @@
+/** `rollback`: takes a typed state machine back to the state and the code from before a migration. */
+import type { RollbackReport } from '../../../apps/typed/format/rollback.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { formatCount, formatCounted } from '../../../base/format.ts';
+import { carryOut, planFor } from '../../../roll-back.ts';
+import { defineCommand, EXIT } from '../../command.ts';
+import { filePath, text, toggle } from '../../options/options.ts';
+import { cluster, json, machineAt, readContacts, tls, workers } from '../../options/shared.ts';
+import { note, print, printable } from '../../output.ts';
+import { valueToJson } from './json.ts';
+
+const SHOWN_CALLS = 10;
+const SHOWN_CHARACTERS = 100;
+
+const options = {
+  to: text({ placeholder: 'version', rule: 'a version, like 1', test: (value) => /^[1-9]\d*$/.test(value) })({
+    description: 'The version to go back to. `status` lists those that are kept.',
+  }),
+  dryRun: toggle({ description: 'Only print what would become of the calls since the migration.' }),
+  acceptLosses: toggle({ description: 'Go on although the old code cannot replay all calls alike.' }),
+  machine: filePath({
+    description: 'The old module, if the scribes lack it. It must lie beside the new one on the host of each worker.',
+  }),
+  cluster,
+  workers,
+  tls,
+  json,
+};
+
+function describe(heading: string, { from, to, groups, calls }: RollbackReport): string {
+  const lines = [`${heading} from version ${from} to ${to}; events, timers and idempotency keys stay as they are`];
+  if (groups.length === 0) lines.push('  no call has followed the migration');
+  for (const { fate, count, name, why } of groups)
+    lines.push(`  ${fate.padEnd(8)} ${formatCount(count).padStart(7)} ${name}${why && `: ${why}`}`);
+  for (const { index, fate, name, input } of calls.slice(0, SHOWN_CALLS))
+    lines.push(`  entry ${index}, ${fate}: ${name} ${valueToJson(input).slice(0, SHOWN_CHARACTERS)}`);
+  if (calls.length > SHOWN_CALLS) lines.push(`  --json lists ${formatCounted(calls.length, 'such call')}`);
+  return lines.map((line) => printable(line)).join('\n');
+}
+
+export const rollback = defineCommand({
+  name: 'rollback',
+  summary: 'take a typed state machine back to before a migration',
+  examples: ['1 --dry-run', '1 --accept-losses'],
+  operands: ['to'],
+  options,
+  async run({ to, dryRun, acceptLosses, machine, workers: named, json: asJson, ...access }) {
+    const module = machine === undefined ? undefined : (await machineAt('--machine', machine)).module;
+    const contacts = await readContacts(access, named);
+    const show = (report: RollbackReport, done: boolean): number => {
+      print(asJson ? valueToJson({ done, ...report }) : describe(done ? 'has gone back' : 'would go back', report));
+      return EXIT.done;
+    };
+    note('trying the old code on a copy of the state');
+    const { plan, isDone } = await planFor(contacts, Number(to), module);
+    if (isDone || dryRun) return show(plan, isDone);
+    if (!acceptLosses && plan.groups.some(({ fate }) => fate !== 'replayed')) {
+      show(plan, false);
+      const message = 'not all calls can be replayed alike, so nothing has changed; to go on, add --accept-losses';
+      throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
+    }
+    note(describe('going back', plan));
+    return show(await carryOut(contacts, plan, module), true);
+  },
+});

@@ -1,0 +1,74 @@
+/** `state` and `swap --dry-run`: print a page of the state of a typed state machine. */
+
+import { answerOf } from '../../../apps/typed/client/outcomes.ts';
+import { readState, stateQuery } from '../../../apps/typed/client/state.ts';
+import { MAX_PAGE_ENTRIES, type StatePage } from '../../../apps/typed/format/state.ts';
+import type { Contacts } from '../../../ops/operator/control/members.ts';
+import { previewSwap } from '../../../ops/operator/control/swap.ts';
+import { defineCommand, EXIT } from '../../command.ts';
+import { clusterContacts } from '../../options/cluster-contacts.ts';
+import { integer, text } from '../../options/options.ts';
+import { json } from '../../options/shared.ts';
+import { note, print, printable } from '../../output.ts';
+import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
+import { valueToJson } from './json.ts';
+
+export const statePath = text({ placeholder: 'path', rule: 'not empty', test: (value) => value !== '' });
+
+const ABRIDGED = 'parts that end with "… more" are cut short; give their path to see them';
+
+export const state = defineCommand({
+  name: 'state',
+  summary: 'print the live state of a typed state machine, or a part of it',
+  examples: ['accounts.ada', 'accounts --offset 100 --limit 20'],
+  optionalOperand: 'path',
+  options: {
+    path: statePath({ description: 'Which part, like accounts.ada.holds[0] or users["a@b.org"].' }),
+    offset: integer({ description: 'Entries to skip.', minimum: 0, maximum: 2 ** 30, defaultValue: 0 }),
+    limit: integer({ description: 'Most entries to print.', minimum: 1, maximum: MAX_PAGE_ENTRIES, defaultValue: 100 }),
+    ...clusterContacts,
+    json,
+  },
+  async run(settings) {
+    const { path, offset: from, limit } = settings;
+    await using client = await connectTo(settings, 'which was not made by defineMachine, so its state cannot be shown');
+    const page = await readState(client, { path, from, limit, deadlineMillis: DEADLINE_MILLIS });
+    print(settings.json ? valueToJson(page) : valueToJson(page.value, process.stdout.isTTY ? 2 : 0));
+    if (settings.json) return EXIT.done;
+    if (page.next !== null) note(`${page.next - from} of ${page.size}; the next page is --offset ${page.next}`);
+    if (page.isAbridged) note(ABRIDGED);
+    return EXIT.done;
+  },
+});
+
+/** Prints the state at `path` as it is and as `machine` would have it, and the verdict of the trial. Returns the exit code. */
+export async function dryRun(
+  contacts: Contacts,
+  machine: string,
+  path: string | undefined,
+  asJson: boolean,
+): Promise<number> {
+  const { refusal, ...answers } = await previewSwap(contacts, machine, stateQuery({ path }));
+  const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
+  if (asJson) print(valueToJson({ ...pages, refusal }));
+  else {
+    for (const [when, page] of Object.entries(pages)) if (page !== null) print(`${when}${described(page)}`);
+    print(refusal === null ? 'the code passes the trial; nothing has changed' : `refused: ${printable(refusal)}`);
+  }
+  return refusal === null ? EXIT.done : EXIT.foundWrong;
+}
+
+/** A migration may move what is at a path, so it is no failure if one of the states has nothing there. */
+function pageIn(answer: Uint8Array | null): StatePage | { readonly error: string } | null {
+  try {
+    return answer === null ? null : (answerOf('state', answer) as StatePage);
+  } catch (error) {
+    return { error: (error as Error).message };
+  }
+}
+
+function described(page: StatePage | { readonly error: string }): string {
+  if ('error' in page) return `: ${printable(page.error)}`;
+  const part = page.next === null ? '' : `, the first ${page.next} of ${page.size}`;
+  return ` (version ${page.version}${part}): ${valueToJson(page.value, 2)}`;
+}

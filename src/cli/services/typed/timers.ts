@@ -1,0 +1,79 @@
+/** `timers failed | retry | drop`: the timers of a typed state machine that have thrown. */
+
+import { type FailedTimer, failedTimersOf } from '../../../apps/typed/client/failed-timers.ts';
+import { SKIPPED } from '../../../apps/typed/timers/format.ts';
+import { formatCounted } from '../../../base/format.ts';
+import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { clusterContacts } from '../../options/cluster-contacts.ts';
+import { badOption, integer, toggle } from '../../options/options.ts';
+import { note, print, printAll } from '../../output.ts';
+import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
+import { valueToJson } from './json.ts';
+
+const NOT_TYPED = 'which was not made by defineMachine: nothing was done';
+const DEADLINE = { deadlineMillis: DEADLINE_MILLIS };
+const BATCH = 200;
+
+const parent: ParentCommand = { name: 'timers', summary: 'see timers that have thrown, and fire them again' };
+
+const failed = defineCommand({
+  parent,
+  name: 'failed',
+  summary: 'print each timer that has thrown, with its error, as a line of JSON',
+  examples: ['--cluster cluster.json'],
+  options: clusterContacts,
+  async run(settings) {
+    await using client = await connectTo(settings, NOT_TYPED);
+    const lineOf = (timer: FailedTimer) => [Buffer.from(`${valueToJson(timer)}\n`)];
+    await printAll(process.stdout, () => failedTimersOf(client).list(DEADLINE), lineOf);
+    return EXIT.done;
+  },
+});
+
+const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
+  defineCommand({
+    parent,
+    name,
+    summary,
+    examples: ['--number 17', '--all'],
+    options: {
+      number: integer({
+        description: 'The timer, as `timers failed` numbers it.',
+        unit: 'number',
+        minimum: 0,
+        maximum: Number.MAX_SAFE_INTEGER,
+      }),
+      all: toggle({ description: 'All failed timers.' }),
+      ...clusterContacts,
+    },
+    async run(settings) {
+      const { number, all } = settings;
+      if (all === (number !== undefined)) throw badOption('give either --number or --all');
+      await using client = await connectTo(settings, NOT_TYPED);
+      const timers = failedTimersOf(client);
+      const batch: number[] = [];
+      let count = 0;
+      for await (const timer of timers.list(DEADLINE)) {
+        if (!all && timer.number !== number) continue;
+        if (all && name === 'retry' && timer.error === SKIPPED) {
+          note(
+            `timer ${timer.number} is left out, since it has stopped the workers; once it is mended, give its --number`,
+          );
+          continue;
+        }
+        // Printed first, so that one that is dropped by mistake can be set again.
+        print(valueToJson(timer));
+        if (batch.push(timer.number) === BATCH) count += await timers[name](batch.splice(0), DEADLINE);
+      }
+      if (batch.length > 0) count += await timers[name](batch, DEADLINE);
+      if (!all && count === 0) throw badOption(`no failed timer has the number ${number}; see \`timers failed\``);
+      note(`${formatCounted(count, 'timer')} ${outcome}`);
+      return EXIT.done;
+    },
+  });
+
+export const TIMER_COMMANDS = [
+  failed,
+  resolving('retry', 'fire failed timers again', 'due now; `timers failed` shows any that throws again'),
+  resolving('drop', 'remove failed timers, for good', 'dropped'),
+];

@@ -1,0 +1,128 @@
+/**
+ * Compares this worker's state with the checkpoints in the log, and stops it before one that differs (R33). It goes on from a
+ * snapshot that covers that checkpoint, or when an operator has it skipped.
+ */
+
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { DIVERGED_REPLAY } from '../../../base/troubles/kinds.ts';
+import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
+import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { nodeMajorIn } from '../../machine/code.ts';
+import type { DriverObserver } from '../driver.ts';
+import type { RunningWorker } from '../running-worker.ts';
+import { askOtherVersionForSnapshot, NODE_MAJOR } from './node-version.ts';
+
+/** Under load, a worker may differ again at once. The pause keeps it from having the leader take one snapshot after another. */
+const ASK_MILLIS = { min: 5000, max: 300_000 };
+
+export class ReplayGuard implements DriverObserver {
+  readonly #worker: RunningWorker;
+  /** The version of Node.js that has answered the last applied entries; 0 if the log does not say. */
+  answeredBy: number;
+  /** The last entry in which the state machine has computed something; 0 if there was none since its start. */
+  changedAt: Index = 0;
+  /** The same, of the entries that another version has answered. */
+  #foreignAt: Index = 0;
+  /** Up to here, the state is known to be the one that clients were answered from. */
+  verifiedThrough: Index;
+  /** Of this state, at the last mark. */
+  marked: Checkpoint | null = null;
+  /** Those that the state machine has made, of entries that `verify` has not seen yet. */
+  #made: Checkpoint[] = [];
+  #cancelAsking: (() => void) | null = null;
+
+  constructor(worker: RunningWorker) {
+    const { driver, options, troubles } = worker;
+    const thread = worker.host.asThread();
+    this.#worker = worker;
+    this.answeredBy = thread.restoredNodeMajor;
+    this.verifiedThrough = driver.applied;
+    thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
+    driver.observe(this);
+    if (options.poison.divergence === null) return;
+    troubles.report(DIVERGED_REPLAY, options.poison.divergence);
+    this.#askForSnapshot(ASK_MILLIS.min);
+  }
+
+  get followsOtherVersion(): boolean {
+    return this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
+  }
+
+  /** Names the entries that another version has answered, and that no checkpoint covers; null if there are none. */
+  get unverified(): string | null {
+    return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
+  }
+
+  /** Throws SNAPSHOT_REFUSED if the state may be wrong: a snapshot would make it that of all workers. */
+  checkMaySnapshot(): void {
+    const { driver, options } = this.#worker;
+    const { divergence } = options.poison;
+    if (divergence !== null) throw new ScriptoriumError('SNAPSHOT_REFUSED', `${divergence}; ask another worker`);
+    // A leader has seen the whole log, so no checkpoint is left to wait for.
+    if (this.unverified === null || (driver.core.role === 'leader' && driver.appliedTerm === driver.core.term)) return;
+    const message = `another version of Node.js has answered ${this.unverified}; ask the leader`;
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
+  }
+
+  verify(batches: readonly Batch[]): void {
+    const { driver } = this.#worker;
+    for (const batch of batches) {
+      const { kind, swap, note, firstIndex } = batch;
+      if (swap !== undefined && isNamingCommand(swap)) this.answeredBy = nodeMajorIn(swap) ?? this.answeredBy;
+      else if (kind === 'command' || kind === 'swap') this.#changed(batch);
+      else if (note?.kind === 'mark') {
+        this.answeredBy = note.nodeMajor;
+        this.marked = this.#made.find(({ index }) => index === firstIndex) ?? null;
+      } else if (note?.kind === 'checkpoint') this.#compare(note, firstIndex);
+      else if (note?.kind === 'snapshot') this.#preferSnapshot(note.index);
+      if (driver.isStopped) return;
+    }
+    if (this.#made.length > 0) this.#made = this.#made.filter(({ index }) => index > driver.applied);
+  }
+
+  stopped(): void {
+    this.#cancelAsking?.();
+  }
+
+  #askForSnapshot(afterMillis: number): void {
+    const { driver, options, signal } = this.#worker;
+    this.#cancelAsking = systemClock.setTimer(afterMillis, async () => {
+      const leader = driver.otherLeader?.identity.address;
+      if (leader !== undefined) await askOtherVersionForSnapshot(leader, options.access, signal);
+      if (!driver.isStopped)
+        this.#askForSnapshot(leader === undefined ? afterMillis : Math.min(2 * afterMillis, ASK_MILLIS.max));
+    });
+  }
+
+  #changed(batch: Batch): void {
+    const { role, term } = this.#worker.driver.core;
+    this.changedAt = lastIndex(batch);
+    if (this.followsOtherVersion && !(role === 'leader' && batch.term === term)) this.#foreignAt = this.changedAt;
+  }
+
+  #compare(logged: Checkpoint, entry: Index): void {
+    const { options, restart } = this.#worker;
+    // The mark may lie in the snapshot from which this worker has started.
+    if (this.marked?.index !== logged.index || options.poison.voidsCheckpoint(entry)) return;
+    const difference = differenceOf(logged, this.marked);
+    if (difference === null) {
+      this.verifiedThrough = logged.index;
+      return;
+    }
+    const versions = this.followsOtherVersion
+      ? `Node.js ${this.answeredBy} has answered them, and this is Node.js ${NODE_MAJOR}`
+      : 'it depends on more than the log';
+    const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the checkpoint in entry ${entry} says: the state machine ${difference}; ${versions}`;
+    options.poison.diverged(entry, why);
+    restart(new ScriptoriumError('HALTED', why), entry);
+  }
+
+  /** Without a digest, equal results do not show that the states are equal. */
+  #preferSnapshot(index: Index): void {
+    const { options, restart } = this.#worker;
+    const hasTried = options.needs >= index;
+    if (this.#foreignAt === 0 || this.marked?.digest !== null || hasTried) return;
+    restart(new ScriptoriumError('RANGE_GONE', 'another version of Node.js has left its state in a snapshot'), index);
+  }
+}

@@ -1,0 +1,134 @@
+/** Where an operator's change of code meets the states that a typed state machine keeps from before its migrations. */
+
+import { answerOf, ask } from './apps/typed/client/outcomes.ts';
+import { TYPED_QUERY } from './apps/typed/format/calls.ts';
+import { encodeConsent, type RollbackAnswer, type RollbackReport } from './apps/typed/format/rollback.ts';
+import { decodeValue } from './apps/typed/values/index.ts';
+import { ScriptoriumError } from './base/errors.ts';
+import { checkArgument, integer, optionsCheck, required, rule } from './base/options.ts';
+import type { MachineCode } from './core/types.ts';
+import { ADDRESSES } from './net/rpc/option-rules.ts';
+import { firstCluster } from './net/rpc/status-queries.ts';
+import { openSecurity, TLS } from './net/security.ts';
+import { Client } from './node/client/client.ts';
+import { CodeLibrary } from './node/machine/programs/library.ts';
+import { type Contacts, findLeader } from './ops/operator/control/members.ts';
+import { previewAt, swapCodeIf } from './ops/operator/control/swap.ts';
+
+/** Options of `planRollback` and `rollBack`. */
+export interface RollbackOptions {
+  /** Workers, as `host:port`; at least one. The leader is found from any of them. */
+  readonly workers: readonly string[];
+  /**
+   * Directory with an admin's `tls.key`, `tls.crt` and `ca.crt`.
+   * @defaultValue none: no TLS
+   */
+  readonly tls?: string | undefined;
+  /**
+   * The module of the old version. Unless the scribes have its bundle, it must also lie beside each worker's own module.
+   * @defaultValue the code that ran before the migration
+   */
+  readonly module?: URL | undefined;
+}
+
+const checkOptions = optionsCheck<RollbackOptions>({
+  workers: required(ADDRESSES),
+  tls: TLS,
+  module: rule('a URL', (value) => value instanceof URL),
+});
+const PLAN = rule('what planRollback has resolved with', (plan) => Array.isArray(Object(plan).groups));
+const QUERY = Uint8Array.of(TYPED_QUERY.rollback);
+/** Long enough for a failover. */
+const DEADLINE_MILLIS = 30_000;
+
+/**
+ * Tells what it would do to take a typed state machine back to `version`: the leader has the old code replay the later calls on a
+ * copy. It changes nothing. If the cluster has gone back to that version already, it tells what that has done.
+ * @example const { groups } = await planRollback(1, { workers: ['127.0.0.1:7120'] });
+ * @throws CHANGE_REFUSED if that state is not kept, or the old code cannot take it; CODE_MISSING, SNAPSHOT_REFUSED, NO_LEADER,
+ * UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
+ */
+export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
+  checkArgument('version', version, integer(1));
+  return await withContacts(options, async (contacts) => (await planFor(contacts, version, options.module)).plan);
+}
+
+/**
+ * Carries out a plan, with the losses that it shows, and resolves with what was done. Calls that have come since may add to its
+ * groups. After an error with the outcome `unknown`, call it again: it goes back only once.
+ * @example
+ *   const where = { workers: ['127.0.0.1:7120'] };
+ *   await rollBack(await planRollback(1, where), where);
+ * @throws CHANGE_REFUSED if there would be a kind of loss that the plan lacks; and what `planRollback` throws.
+ */
+export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
+  checkArgument('plan', plan, PLAN);
+  return await withContacts(options, (contacts) => carryOut(contacts, plan, options.module));
+}
+
+export async function planFor(
+  contacts: Contacts,
+  version: number,
+  module?: URL,
+): Promise<{ readonly plan: RollbackReport; readonly isDone: boolean }> {
+  const now = await askLeader(contacts);
+  if (now.last?.to === version) return { plan: decoded(now.last), isDone: true };
+  const code = await oldCode(now, version, module);
+  const { after, refusal } = await previewAt((await findLeader(contacts)).address, contacts, code, QUERY);
+  const plan = after && (answerOf('rollback', after) as RollbackAnswer).last;
+  if (plan?.to === version) return { plan: decoded(plan), isDone: false };
+  throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
+}
+
+export async function carryOut(contacts: Contacts, plan: RollbackReport, module?: URL): Promise<RollbackReport> {
+  const now = await askLeader(contacts);
+  if (now.last?.to === plan.to) return decoded(now.last);
+  await swapCodeIf(contacts, await oldCode(now, plan.to, module), encodeConsent(plan));
+  const last = (await askLeader(contacts).catch(() => null))?.last;
+  if (last?.to === plan.to) return decoded(last);
+  const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;
+  throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
+}
+
+async function withContacts<T>(options: RollbackOptions, use: (contacts: Contacts) => Promise<T>): Promise<T> {
+  checkOptions(options);
+  const { security, release } = await openSecurity(options.tls);
+  try {
+    const contacts = { ...firstCluster(security), scribes: [], workers: options.workers };
+    const { clusterId, configuration } = (await findLeader(contacts)).status;
+    const scribes = configuration.scribes.map(({ address }) => address);
+    return await use({ clusterId, security, scribes, workers: options.workers });
+  } finally {
+    release();
+  }
+}
+
+async function askLeader(contacts: Contacts): Promise<RollbackAnswer> {
+  const { address, status } = await findLeader(contacts);
+  await using client = await Client.connect({
+    workers: [address],
+    clusterId: status.clusterId,
+    tls: contacts.security,
+  });
+  return (await ask(client, 'rollback', QUERY, { deadlineMillis: DEADLINE_MILLIS })) as RollbackAnswer;
+}
+
+async function oldCode({ version, kept }: RollbackAnswer, to: number, module?: URL): Promise<MachineCode> {
+  const state = kept.find((one) => one.version === to);
+  if (state === undefined) {
+    const others = kept.map((one) => one.version).join(' or ');
+    const remedy = others === '' ? 'go forward with a migration, or restore from an archive' : `go back to ${others}`;
+    throw refused(`the state has version ${version}, and an earlier one of version ${to} is not kept; ${remedy}`);
+  }
+  if (module !== undefined) return (await CodeLibrary.open({ module })).own;
+  if (state.code === null) throw refused(`the code of version ${to} is not known; name its module`);
+  return state.code;
+}
+
+const decoded = (report: RollbackReport<Uint8Array>): RollbackReport => ({
+  ...report,
+  calls: report.calls.map((call) => ({ ...call, input: decodeValue(call.input) })),
+});
+
+const refused = (message: string): ScriptoriumError =>
+  new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });

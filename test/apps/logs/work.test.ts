@@ -1,0 +1,268 @@
+/** `work`, what counts as a delivery, and dead letters that are sent back. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { ConsumerGroup, GroupOptions } from '../../../src/apps/logs/client/consumer-group.ts';
+import type { Message } from '../../../src/apps/logs/client/message.ts';
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
+import { QUERY } from '../../../src/apps/logs/format/queries.ts';
+import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
+import { LocalLogs } from './local-logs.ts';
+
+const ACK_MILLIS = 30_000;
+const shown = ({ index, deliveries }: Pick<Message, 'index' | 'deliveries'>): string => `${index}×${deliveries}`;
+
+function fail(code: ErrorCode): never {
+  throw new ScriptoriumError(code, 'a fault');
+}
+
+async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
+  const signal = AbortSignal.timeout(20_000);
+  for (; !(await holds()); await turn()) signal.throwIfAborted();
+}
+
+/** Called with the kind of a query or of a command's first operation. */
+type Faults = Partial<Record<'beforeRead' | 'beforeWrite' | 'afterWrite', (kind?: number) => unknown>>;
+
+async function withJobs(count: number, options: GroupOptions = {}) {
+  const local = new LocalLogs();
+  const log = local.logs.log('jobs');
+  await log.appendBatch(Array.from({ length: count }, (_, position) => Buffer.from(`job ${position + 1}`)));
+  const group = log.group('mail', { ackMillis: ACK_MILLIS, maxDeliveries: 1, deadLetter: 'failed', ...options });
+  await group.create();
+  const connect = (faults: Faults) =>
+    new NamedLogs({
+      ...local.service,
+      async read(query, given) {
+        await faults.beforeRead?.(query[0]);
+        return await local.service.read(query, given);
+      },
+      async propose(command, given) {
+        faults.beforeWrite?.(command[0]);
+        const applied = await local.service.propose(command, given);
+        await faults.afterWrite?.(command[0]);
+        return applied;
+      },
+    }).log('jobs');
+  return { local, log, group, connect };
+}
+
+const isDone = async (group: ConsumerGroup): Promise<boolean> => (await group.status())?.lag === 0;
+
+/** Works until the group is done, and resolves with the deliveries. */
+async function workOff(group: ConsumerGroup, handler: (message: Message) => unknown = () => {}, concurrency = 4) {
+  const [stop, seen] = [new AbortController(), [] as string[]];
+  const options = { concurrency, signal: stop.signal, onError: () => {} };
+  const working = group.work((message) => seen.push(shown(message)) && handler(message), options);
+  await Promise.all([working, until(() => isDone(group)).finally(() => stop.abort())]);
+  return seen.join(' ');
+}
+
+async function lettersOf(group: ConsumerGroup): Promise<string> {
+  const found = [];
+  for await (const letter of group.deadLetters()) found.push(shown(letter));
+  return found.join(' ');
+}
+
+test('clean stops use up no delivery', async () => {
+  const { group } = await withJobs(5);
+  for (let deploy = 0; deploy < 3; deploy++) {
+    const stop = new AbortController();
+    for await (const message of group.consume({ max: 20, signal: stop.signal })) if (await message.ack()) stop.abort();
+  }
+  assert.equal(await workOff(group), '4×1 5×1');
+});
+
+test('a stop at any step before the handler uses up no delivery', async () => {
+  for (const step of [GROUP_OPERATION.receive, GROUP_OPERATION.deliverShared]) {
+    const [{ group, connect }, stop] = [await withJobs(2), new AbortController()];
+    const stopped = connect({ afterWrite: (kind) => kind === step && stop.abort() }).group('mail');
+    await stopped.work(() => {}, { concurrency: 2, signal: stop.signal });
+    assert.equal(await workOff(group), '1×1 2×1');
+  }
+});
+
+for (const code of ['STORE_FAILED', 'CORRUPT'] as const)
+  test(`records that cannot be read (${code}) use up no delivery`, async () => {
+    const { connect } = await withJobs(2);
+    let failures = 3;
+    const group = connect({ beforeRead: (kind) => kind === QUERY.read && failures-- > 0 && fail(code) }).group('mail');
+    await assert.rejects(group.receive({ max: 2 }), { code });
+    assert.equal(await workOff(group), '1×1 2×1');
+  });
+
+test('lost answers use up no delivery, and a lost acknowledgement is repeated', async () => {
+  const { connect } = await withJobs(1);
+  const answers = new Set<unknown>([GROUP_OPERATION.deliver, GROUP_OPERATION.deliverShared]);
+  const commands = new Set<unknown>([GROUP_OPERATION.ack]);
+  const group = connect({
+    beforeWrite: (kind) => commands.delete(kind) && fail('NO_QUORUM'),
+    afterWrite: (kind) => answers.delete(kind) && fail('DEADLINE_EXCEEDED'),
+  }).group('mail');
+  await assert.rejects(group.receive(), { code: 'DEADLINE_EXCEEDED' });
+  assert.equal(await workOff(group), '1×1');
+});
+
+test('consume yields a record with its whole deadline, and none that another has got', async () => {
+  const { local, group } = await withJobs(3);
+  const slow = group.consume({ max: 3 });
+  await (await slow.next()).value?.ack();
+  local.now += ACK_MILLIS;
+  assert.deepEqual((await group.receive()).map(shown), ['2×1']);
+  assert.equal((await slow.next()).value?.index, 3);
+  local.now += ACK_MILLIS - 1;
+  assert.deepEqual([await group.receive(), await lettersOf(group)], [[], '']);
+});
+
+test('work runs so many handlers at once, and a stop waits for them', async () => {
+  const { group } = await withJobs(5);
+  const [stop, ends] = [new AbortController(), [] as ((value?: unknown) => void)[]];
+  const working = group.work(() => new Promise((end) => ends.push(end)), { concurrency: 3, signal: stop.signal });
+  await until(() => ends.length === 3);
+  ends[1]?.();
+  await until(() => ends.length === 4);
+  stop.abort();
+  ends[0]?.();
+  await until(async () => (await group.status())?.floor === 2);
+  assert.equal(await Promise.race([working, turn('runs')]), 'runs');
+  for (const end of ends) end();
+  await working;
+  assert.equal(await workOff(group), '5×1');
+});
+
+test('work keeps a record while it is read and while its handler runs', async () => {
+  const { local, group, connect } = await withJobs(1, { ackMillis: 30 });
+  const [writes, stolen] = [new EventEmitter(), [] as Message[]];
+  const takeLong = async (): Promise<void> => {
+    for (let step = 0; step < 3; step++) {
+      local.now += 20;
+      await once(writes, `${GROUP_OPERATION.renew}`);
+      stolen.push(...(await group.receive()));
+    }
+  };
+  const slow = connect({
+    beforeRead: (kind) => kind === QUERY.read && takeLong(),
+    afterWrite: (kind) => writes.emit(`${kind}`),
+  });
+  assert.deepEqual([await workOff(slow.group('mail'), takeLong), stolen], ['1×1', []]);
+});
+
+test('a handler that outlasts an outage is acknowledged, although its own loop has taken the record again', async () => {
+  const { local, log, connect } = await withJobs(1);
+  const writes = new EventEmitter();
+  const group = connect({ afterWrite: (kind) => writes.emit(`${kind}`) }).group('mail');
+  const outlast = (): Promise<unknown> => {
+    local.now += ACK_MILLIS;
+    return Promise.all([once(writes, `${GROUP_OPERATION.receive}`), log.appendBatch([])]);
+  };
+  assert.equal(await workOff(group, outlast), '1×1');
+});
+
+test('a job that throws comes again after a pause that doubles, and is a dead letter at once in the end', async () => {
+  const { local, group } = await withJobs(1, { maxDeliveries: 4 });
+  const failOnce = () =>
+    assert.rejects(
+      group.work(() => fail('CLOSED'), { onError: (error) => Promise.reject(error) }),
+      /a fault/,
+    );
+  for (const millis of [1000, 2000, 4000]) {
+    await failOnce();
+    local.now += millis - 1;
+    assert.deepEqual(await group.receive(), []);
+    local.now += 1;
+  }
+  await failOnce();
+  assert.deepEqual([await group.receive(), await lettersOf(group)], [[], '1×4']);
+});
+
+for (const [maxDeliveries, letter] of [
+  [1, '3×2'],
+  [3, '3×3'],
+] as const)
+  test(`a job that kills its consumer is the only dead letter, also among groups (maxDeliveries ${maxDeliveries})`, async () => {
+    const { local, log, group, connect } = await withJobs(4, { maxDeliveries });
+    const other = log.group('bill', { maxDeliveries, deadLetter: 'failed' });
+    await other.create();
+    const areDone = async () => (await isDone(group)) && (await isDone(other));
+    for (let starts = 1; !(await areDone()); starts++) {
+      assert.ok(starts < 9);
+      const killed = new AbortController();
+      const jobs = connect({ beforeWrite: () => killed.signal.aborted && fail('CLOSED') });
+      const options = { concurrency: 4, signal: killed.signal, onError: () => {} };
+      const takeLong = async (): Promise<void> => {
+        for (let left = 100; left > 0; left--) await turn();
+      };
+      const working = [
+        jobs.group('bill').work(takeLong, options),
+        jobs.group('mail').work(({ index }) => index === 3 && killed.abort(), options),
+      ];
+      await until(async () => killed.signal.aborted || (await areDone())).finally(() => killed.abort());
+      await Promise.all(working);
+      local.now += ACK_MILLIS;
+      local.restart();
+    }
+    assert.deepEqual([await lettersOf(group), await lettersOf(other)], [letter, '']);
+  });
+
+test('a suspect waits for the handlers that run, and none begins beside it', async () => {
+  const { local, group } = await withJobs(4, { maxDeliveries: 3 });
+  await (await group.receive({ max: 2 }))[0]?.release();
+  local.now += ACK_MILLIS;
+  const steps: number[] = [];
+  await workOff(group, async ({ index }) => {
+    steps.push(index);
+    for (let left = 30; left > 0; left--) await turn();
+    steps.push(-index);
+  });
+  assert.deepEqual(steps, [1, -1, 2, -2, 3, 4, -3, -4]);
+});
+
+test('work rejects when its group is deleted', async () => {
+  const { group } = await withJobs(1);
+  await assert.rejects(
+    group.work(() => group.delete(), { onError: () => {} }),
+    { code: 'GROUP_GONE' },
+  );
+});
+
+test('dead letters go back once, to their group alone, also if their log has dropped them', async () => {
+  const { local, log, group } = await withJobs(3, { maxPending: 1 });
+  const other = log.group('bill', { maxDeliveries: 1, deadLetter: 'failed' });
+  await Promise.all([group, other].map((it) => workOff(it, () => fail('IO_ERROR'))));
+  await local.logs.log('failed').append(Buffer.from('no letter'));
+  await log.truncatePrefix(2);
+  assert.equal(await lettersOf(group), '1×1 2×1 3×1');
+  const [one, two] = await Promise.all([group.retryDeadLetters(), group.retryDeadLetters()]);
+  assert.deepEqual([one.count + two.count, await lettersOf(group), await isDone(other)], [3, '', true]);
+  await (await group.receive({ max: 3 }))[0]?.release();
+  local.restart();
+  assert.deepEqual(await group.status(), { floor: 3, lag: 3, pending: 1, trimmed: 0, refused: 0, deadLetters: 3 });
+  const { logId } = await log.status();
+  const check = (it: Message) => assert.deepEqual([it.logId, `${Buffer.from(it.bytes)}`], [logId, `job ${it.index}`]);
+  assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['2×1 3×1', '1×1']);
+  await group.retryDeadLetters();
+  assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['1×1', '']);
+  await assert.rejects(log.group('mial').retryDeadLetters(), { code: 'GROUP_GONE' });
+});
+
+test('a record that was sent back and that both logs have dropped is an error until it is skipped', async () => {
+  const { local, log, group } = await withJobs(2);
+  await workOff(group, () => fail('IO_ERROR'));
+  await group.retryDeadLetters();
+  await Promise.all([log.truncatePrefix(1), local.logs.log('failed').truncatePrefix(2)]);
+  await assert.rejects(group.receive(), { code: 'RANGE_GONE' });
+  assert.deepEqual([await group.skipTrimmed(), await workOff(group)], [1, '2×1']);
+});
+
+test('dead letters beyond the bound stay for the next call', async () => {
+  const { group } = await withJobs(10_001);
+  while (!(await isDone(group))) await Promise.all((await group.receive({ max: 1000 })).map((it) => it.release()));
+  assert.deepEqual(
+    [await group.retryDeadLetters(), await lettersOf(group)],
+    [{ count: 10_000, hasMore: true }, '10001×1'],
+  );
+  await (await group.receive())[0]?.ack();
+  assert.deepEqual(await group.retryDeadLetters(), { count: 1, hasMore: false });
+});

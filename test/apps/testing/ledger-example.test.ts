@@ -1,0 +1,82 @@
+/** examples/ledger: its rules with a clock that moves, and its server as a process. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { on, once } from 'node:events';
+import { readdirSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { test } from 'node:test';
+import ledger from '../../../examples/ledger/ledger.ts';
+import { Client, writeClusterFile } from '../../../src/index.ts';
+import { machineClient } from '../../../src/machine.ts';
+import { reservePortBlock } from '../../../src/net/free-ports.ts';
+import { testCluster } from '../../../src/testing.ts';
+import { firstLine } from '../../cli/program.ts';
+import { startRig } from '../../harness/cluster.ts';
+import { ROOT } from '../../harness/root.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+
+test('the ledger has at most 90 lines, and no cast', () => {
+  const folder = join(ROOT, 'examples/ledger');
+  const source = readdirSync(folder)
+    .map((name) => readFileSync(join(folder, name), 'utf8'))
+    .join('');
+  assert.ok(source.trimEnd().split('\n').length <= 90);
+  assert.doesNotMatch(source, /\b(as|any)\b|[\w)\]]!(?!=)|@ts-/);
+});
+
+test('a hold expires unless it is captured, and the events tell it', async () => {
+  await using cluster = await testCluster(ledger);
+  const { commands, queries, logs } = cluster.client;
+  await commands.deposit({ account: 'ada', cents: 100 });
+  await commands.hold({ id: 'a', account: 'ada', cents: 60 });
+  await commands.hold({ id: 'b', account: 'ada', cents: 30 });
+  await assert.rejects(commands.hold({ id: 'c', account: 'ada', cents: 11 }), { code: 'NO_FUNDS' });
+  await commands.capture('b');
+  await cluster.clock.advance(15 * 60_000);
+  await assert.rejects(commands.capture('a'), { code: 'NO_HOLD' });
+  assert.deepEqual(await queries.funds('ada'), { balance: 70, held: 0 });
+  const events = [];
+  for await (const { value } of logs.ledger.read()) events.push(`${value.kind} ${value.cents}`);
+  assert.deepEqual(events, ['deposited 100', 'held 60', 'held 30', 'captured 30', 'expired 60']);
+});
+
+test('the server feeds a browser, repeats a mail that has failed, and stops in good order', {
+  timeout: 120_000,
+}, async (context) => {
+  const rig = await startRig(context);
+  const mail = createServer().listen(0, '127.0.0.1');
+  context.after(() => mail.close().closeAllConnections());
+  await once(mail, 'listening');
+  const requests = on(mail, 'request');
+  const clusterFile = join(temporaryDirectory(), 'cluster.json');
+  await writeClusterFile(clusterFile, rig.file);
+  const port = await reservePortBlock();
+  const given = [clusterFile, `${port}`, '0', `http://127.0.0.1:${(mail.address() as AddressInfo).port}`];
+  const server = spawn(process.execPath, [join(ROOT, 'dist/examples/ledger/server.js'), ...given]);
+  context.after(() => server.kill('SIGKILL'));
+  const url = (await firstLine(server)).replace(/.* /, '');
+  await using client = await Client.connect({ workers: [`127.0.0.1:${port}`] });
+  const { commands, queries } = machineClient<typeof ledger>(client);
+  await queries.funds('ada', { deadlineMillis: 60_000 });
+
+  const feed = await fetch(url);
+  await commands.deposit({ account: 'ada', cents: 5 }, { deadlineMillis: 60_000 });
+  let text = '';
+  for await (const chunk of feed.body!) {
+    text += Buffer.from(chunk);
+    if (text.includes('deposited"')) break;
+  }
+  assert.match(text, /"account":"ada","cents":5,"kind":"deposited"/);
+
+  const exit = once(server, 'exit');
+  for (const status of [503, 204]) {
+    const [request, response] = (await requests.next()).value;
+    assert.deepEqual(await json(request), { to: 'ada', text: '5 cents deposited' });
+    if (status === 204) server.kill('SIGTERM');
+    response.writeHead(status).end();
+  }
+  assert.deepEqual(await exit, [0, null]);
+});

@@ -1,0 +1,81 @@
+/** What new code makes of an old state, and which slips the compiler and the check of the result find. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
+import { defineMachine } from '../../../../src/machine.ts';
+import { Running } from './running.ts';
+
+type Loose = Record<string, unknown>;
+type Migration = Loose | ((old: Loose) => Loose);
+
+const machine = (initial: Loose, migrated?: Migration) =>
+  defineMachine({
+    name: 'm',
+    state: () => initial,
+    ...(migrated && {
+      version: 2,
+      migrations: { 2: (old: Loose) => (typeof migrated === 'function' ? migrated(old) : migrated) },
+    }),
+    commands: (command) => ({ forget: command((state) => delete state.fees) }),
+    queries: (query) => ({ all: query((all) => all) }),
+  });
+
+function deploy(old: Running, initial: Loose, migrated?: Migration): Running {
+  const next = new Running(machine(initial, migrated), old);
+  next.machine.read(Uint8Array.of(TYPED_QUERY.fit));
+  return next;
+}
+
+test('a new top-level field gets its default once, unless it looks like another name for old data', () => {
+  const old = new Running(machine({ count: 5 }));
+  const grown = { count: 0, fees: new Map([['wire', 2]]) };
+  const next = deploy(old, grown);
+  assert.deepEqual(next.query('all')[1], { ...grown, count: 5 });
+  assert.deepEqual(deploy(old, grown, { count: 500 }).query('all')[1], { ...grown, count: 500 });
+  const backAndForth = deploy(deploy(next, { count: 0 }), { count: 0, fees: new Map() });
+  assert.deepEqual(backAndForth.query('all'), next.query('all'));
+  next.call('forget');
+  assert.deepEqual(deploy(next, grown).query('all')[1], { count: 5 }, 'a restart brings no deleted field back');
+  assert.throws(() => deploy(old, { total: 0 }), /lacks total.*no longer has count.*`version: 2`$/);
+  assert.throws(() => deploy(old, { total: 0 }, {}), /lacks total.*migrations\.2/);
+});
+
+test('the result of a migration is refused if it has the traces of a slip', () => {
+  const accounts = (account: unknown) => ({ accounts: new Map([['ada', account]]) });
+  const old = new Running(machine(accounts({ balance: 5, note: undefined })));
+  const migrateTo = (migrated: Migration) => deploy(old, { accounts: new Map() }, migrated);
+  for (const [migrated, why] of [
+    [accounts({ cents: undefined }), /state\.accounts\.get\("ada"\)\.cents is undefined.*no value of balance/],
+    [accounts({ balance: undefined }), /\.balance is undefined/],
+    [accounts(undefined), /get\("ada"\) is undefined/],
+    [accounts({ balance: 5, cents: Number.NaN }), /\.cents is NaN/],
+    [accounts({ balance: 5, since: new Date(Number.NaN) }), /\.since is an invalid Date/],
+    [{ accounts: new Map([[undefined, { balance: 5 }]]) }, /accounts has the key undefined/],
+    [{ accounts: [['ada', { balance: 5 }]] }, /accounts is an array, and `state\(\)` has a Map/],
+    [{ ...accounts({ balance: 5 }), acounts: new Map() }, /new field acounts/],
+    [(old: Loose) => ({ accounts: new Map(old.acounts as []) }), /has read acounts/],
+    [{}, /lacks accounts/],
+  ] as const)
+    assert.throws(() => migrateTo(migrated), why);
+  migrateTo(accounts({ cents: 500, note: undefined, closedAt: null }));
+  migrateTo((old) => old);
+  migrateTo((old) => structuredClone(old));
+  migrateTo(() => ({ accounts: new Map() }));
+  migrateTo(accounts({ balance: 5, closedAt: undefined }));
+});
+
+test('each migration must return what the next one takes, and the last one the state', () => {
+  type State = { money: { cents: number }; kind: 'open' | 'closed' };
+  const state = (): State => ({ money: { cents: 0 }, kind: 'open' });
+  const rest = { name: 'm', version: 10, state, commands: () => ({}) };
+  const nine = (old: { euros: number }) => ({ cents: 100 * old.euros });
+  const ten = (old: { cents: number }): State => ({ money: old, kind: 'open' });
+  defineMachine({ ...rest, migrations: { 8: () => ({ euros: 0 }), 9: nine, 10: ten } });
+  defineMachine({ ...rest, migrations: { 10: (old: { cents: number }) => ({ ...state(), money: old }) } });
+  // @ts-expect-error: the next one takes `cents`
+  defineMachine({ ...rest, migrations: { 9: (old: { euros: number }) => ({ cent: old.euros }), 10: ten } });
+  // @ts-expect-error: the state has `money.cents`
+  defineMachine({ ...rest, migrations: { 10: (old: State) => ({ ...old, money: { cent: 0 } }) } });
+  // @ts-expect-error: the old state must be declared before it is read
+  defineMachine({ ...rest, migrations: { 10: (old) => ({ ...state(), money: old.money }) } });
+});

@@ -1,0 +1,34 @@
+/** The short way to an event's JSON gives what the long way gives, or nothing. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { simpleJsonOf } from '../../../../src/apps/typed/values/simple-json.ts';
+
+function isWritten(value: unknown): boolean {
+  const bytes = simpleJsonOf(value);
+  if (bytes !== undefined) assert.equal(Buffer.from(bytes).toString(), JSON.stringify(value));
+  return bytes !== undefined;
+}
+
+test('it writes what JSON.stringify writes', () => {
+  assert.ok(isWritten({ absent: undefined, type: 'held', 7: [-0, 1e21, 0.5, null, true, {}, []] }));
+  for (let code = 0; code < 300; code++) isWritten(String.fromCharCode(code));
+  for (let length = 1000; length < 1030; length++) isWritten({ a: ['x'.repeat(length), 1], b: 2 });
+  fc.assert(
+    fc.property(fc.jsonValue(), (value) => void isWritten(value)),
+    { numRuns: 500 },
+  );
+  isWritten({
+    get inner() {
+      return isWritten('another') || true;
+    },
+  });
+});
+
+test('it declines what JSON would lose or convert', () => {
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
+  const converted = Object.assign([], { toJSON: () => 1 });
+  for (const value of [Number.NaN, 1n, new Map(), new Date(0), [undefined], new Array(1), () => {}, cycle, converted])
+    assert.ok(!isWritten({ value }));
+});

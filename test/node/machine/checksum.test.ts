@@ -1,0 +1,45 @@
+/** What the checksum of results leaves out, since versions of Node.js differ in it, and what it keeps. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { encodeValue } from '../../../src/apps/typed/values/index.ts';
+import { CrashLocation } from '../../../src/node/machine/crash-location.ts';
+import { Runner } from '../../../src/node/machine/runner.ts';
+import { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { batch, startHost } from './hosts.ts';
+
+/** Of a state machine that returns these texts, and throws these errors. */
+function checksumOf(...results: (string | Error)[]): number {
+  const { section, ...place } = batch(1, ...results.map(() => ''));
+  const apply = (): Uint8Array => {
+    const result = results.shift();
+    if (typeof result !== 'string') throw result;
+    return Buffer.from(result);
+  };
+  const runner = new Runner({ apply, read: (query) => query }, new CrashLocation());
+  runner.apply({ kind: 'apply', run: 1, batches: [{ ...place, sectionBytes: section!.length }], bytes: section! });
+  return runner.checkpoint().results;
+}
+
+test('of a thrown error only the code counts, and the results around it do', () => {
+  const error = new SyntaxError('Unexpected token');
+  const checksum = checksumOf('a', error, 'b');
+  assert.equal(checksumOf('a', new SyntaxError('Expected a name at line 1'), 'b'), checksum);
+  assert.notEqual(checksumOf('x', error, 'b'), checksum);
+  assert.notEqual(checksumOf('a', error, 'x'), checksum);
+  assert.notEqual(checksumOf('a', 'b', error), checksum);
+  assert.notEqual(checksumOf('a', Object.assign(error, { code: 'TAKEN' }), 'b'), checksum);
+});
+
+test('that a typed command has failed counts, but not in which words', async () => {
+  const checkpointAfter = async (text: string) => {
+    const host = await startHost({ module: new URL('./machines/coins.js', import.meta.url) });
+    const writer = new EntryWriter();
+    writer.append(encodeCalls(TYPED_COMMAND.calls, [{ name: 'parse', key: '', input: encodeValue(text) }]));
+    await host.apply([{ ...batch(1), ...writer.take() }]);
+    return await host.checkpoint();
+  };
+  const [failed, reworded, passed] = await Promise.all(['{"a":1,}', '', '1'].map(checkpointAfter));
+  assert.deepEqual(reworded, failed);
+  assert.notDeepEqual(passed, failed);
+});

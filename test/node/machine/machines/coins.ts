@@ -1,0 +1,16 @@
+/** Ordinary code that versions of Node.js run differently: `10 ** -5` is another number, and `JSON.parse` has other words. */
+import { z } from 'zod';
+import { defineMachine } from '../../../../src/apps/typed/runtime/define-machine.ts';
+
+export default defineMachine({
+  name: 'coins',
+  state: () => ({ credits: [] as number[] }),
+  commands: (command) => ({
+    parse: command(z.string(), (_state, text) => void JSON.parse(text)),
+    credit: command(z.number(), (state, decimals) => {
+      const coins = Math.floor(700_000 * 10 ** -decimals);
+      return { position: state.credits.push(coins) - 1, coins };
+    }),
+  }),
+  queries: (query) => ({ credits: query((state) => [...state.credits]) }),
+});
