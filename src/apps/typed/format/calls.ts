@@ -51,6 +51,9 @@ export const OUTCOME = {
   deferred: 7,
 } as const;
 
+/** Whether such an outcome may quote an error of Node.js or a line of the source, and so differ between workers. */
+export const isWorded = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
+
 /** The name of a command or query. */
 export const CALL_NAME = /^[!-~]{1,200}$/;
 const MAX_CALLS = 4096;
@@ -131,7 +134,7 @@ export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
   return writer.written();
 }
 
-/** Leaves out the messages of errors and schemas, which may quote an error of Node.js. Copies nothing if there are none. */
+/** Leaves out the messages of errors and schemas. Copies nothing if there are none. */
 export function withoutMessages(answer: Uint8Array): Uint8Array {
   const kept: Uint8Array[] = [];
   let from = 0;
@@ -139,7 +142,7 @@ export function withoutMessages(answer: Uint8Array): Uint8Array {
     const status = reader.u8();
     const length = reader.u32();
     const start = reader.skip(length);
-    if (status !== OUTCOME.failed && status !== OUTCOME.invalid) continue;
+    if (!isWorded(status)) continue;
     kept.push(answer.subarray(from, start - 4));
     from = start + length;
   }

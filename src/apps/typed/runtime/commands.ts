@@ -1,6 +1,6 @@
 /** Runs the commands of a typed state machine. Each changes state, timers and events together, or none of them. */
 import type { Entry, EntryContext } from '../../../service.ts';
-import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
+import { type Call, type CallOutcome, isWorded, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
@@ -8,10 +8,15 @@ import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, valida
 import type { Parts } from './parts.ts';
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
-/** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
+/** With one more outcome of the largest size, the messages, and short outcomes for all other calls, a result stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
+/** Messages have a space of their own: their length differs between workers, so it must not decide which calls run. */
+const MAX_MESSAGE_BYTES = 256 * 1024;
+const UNTOLD = 'too many errors to tell';
 
 const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
+const untold = (status: number): CallOutcome =>
+  outcomeOf(status, status === OUTCOME.invalid ? [{ message: UNTOLD, path: [] }] : UNTOLD);
 const overloaded = (why: string): CallOutcome => outcomeOf(OUTCOME.overloaded, why);
 
 export function unknownName(kind: string, name: string, known: object): Rejection {
@@ -57,9 +62,14 @@ export class Commands {
 
   call(calls: readonly Call[], entry: Entry): CallOutcome[] {
     let bytes = 0;
+    let messageBytes = 0;
     return calls.map((call) => {
       if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
       const outcome = this.#call(call, entry);
+      if (isWorded(outcome.status)) {
+        messageBytes += outcome.value.length;
+        return messageBytes > MAX_MESSAGE_BYTES ? untold(outcome.status) : outcome;
+      }
       bytes += outcome.value.length;
       return outcome;
     });

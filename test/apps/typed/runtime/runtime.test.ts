@@ -14,6 +14,7 @@ import {
   TYPED_QUERY,
 } from '../../../../src/apps/typed/format/calls.ts';
 import { encodeValue } from '../../../../src/apps/typed/values/index.ts';
+import { MAX_RESULT_BYTES } from '../../../../src/core/limits.ts';
 import { type CommandContext, defineMachine, type InputOf, Refusal, type ResultOf } from '../../../../src/machine.ts';
 import bank from './bank.ts';
 import { Running, type Seen } from './running.ts';
@@ -250,6 +251,19 @@ test('keys with inputs of every length are recalled after a snapshot, and forgot
     }
   }
   assert.equal(restored.machine.digest?.(), first.machine.digest?.());
+});
+
+test('the wording of errors does not decide which calls of an entry run', () => {
+  const sizes = [...Array(4091).fill(-1), 1_048_000, 1_048_000, 525_000, 1_048_000, 1];
+  const calls = sizes.map((size) => ({ name: 'run', key: '', input: encodeValue(size) }));
+  for (const message of ['short', 'long'.repeat(250)])
+    for (const schema of [z.number(), z.number().min(0, message)]) {
+      const run = (_: object, size: number) => (size < 0 ? assert.fail(message) : new Uint8Array(size));
+      const machine = defineMachine({ name: 'm', state: () => ({}), commands: (it) => ({ run: it(schema, run) }) });
+      const result = new Running(machine).apply(encodeCalls(TYPED_COMMAND.calls, calls))!;
+      const deferred = decodeOutcomes(result, calls.length).filter(({ status }) => status === OUTCOME.deferred);
+      assert.deepEqual([deferred.length, result.length <= MAX_RESULT_BYTES], [1, true]);
+    }
 });
 
 test('calls beyond the bounds of an entry or of unpacked events are not executed', () => {
