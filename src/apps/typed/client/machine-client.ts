@@ -92,6 +92,8 @@ export interface MachineClient<Of extends MachineType> {
 
 const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = rules.matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
+/** An application may take names from its own callers. */
+const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
 const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
 const checkWatchOptions = optionsCheck<WatchOptions>({ signal: rules.SIGNAL });
@@ -145,8 +147,11 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   return { ...client, logs: logsWithEvents(service), failedTimers: failedTimersOf(service) } as MachineClient<Of>;
 }
 
+let lastGoodName: string | undefined;
+
 function callOf(name: string, input: unknown, key = ''): Call {
-  checkArgument('name', name, NAME);
+  if (name !== lastGoodName) checkArgument('name', name, NAME);
+  lastGoodName = name;
   try {
     return { name, key, input: encodeValue(input, 'input') };
   } catch (error) {
@@ -157,13 +162,18 @@ function callOf(name: string, input: unknown, key = ''): Call {
 const queryOf = (name: string, input: unknown): Uint8Array => encodeCalls(TYPED_QUERY.query, [callOf(name, input)]);
 
 /** An object that has a method of every name, but for those that `await` and `JSON.stringify` call by themselves. */
-const byName = <Options>(call: (name: string, input: unknown, options?: Options) => unknown): object =>
-  new Proxy(Object.freeze({}), {
-    get: (_, name) =>
-      typeof name === 'symbol' || name === 'then' || name === 'toJSON'
-        ? undefined
-        : (input: unknown, options?: Options) => call(name, input, options),
-  });
+function byName<Options>(call: (name: string, input: unknown, options?: Options) => unknown): object {
+  let kept = 0;
+  const get = (_: object, name: string | symbol) => {
+    if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
+    const value = (input: unknown, options?: Options) => call(name, input, options);
+    // The next call then finds a plain property, and does not get as far as the proxy.
+    if (kept++ < MAX_KEPT_METHODS) Reflect.defineProperty(methods, name, { value });
+    return value;
+  };
+  const methods: object = Object.create(new Proxy(Object.freeze({}), { get, set: () => false }));
+  return methods;
+}
 
 /** A generator's own `return` waits for a pending `next`, which for a query that never changes would be for ever. */
 function interruptible<Item>(

@@ -37,8 +37,10 @@ export class CallCounts {
 
   add(calls: readonly Call[], outcomes: readonly CallOutcome[]): void {
     const { counts } = this.report;
+    let start: number | undefined;
     for (let at = 0; at < calls.length; at++) {
-      const start = this.#starts.get(calls[at]!.name);
+      const { name } = calls[at]!;
+      if (at === 0 || name !== calls[at - 1]!.name) start = this.#starts.get(name);
       const { status } = outcomes[at]!;
       if (start === undefined || status === OUTCOME.deferred) continue;
       counts[start + (status === OUTCOME.returned ? RETURNED : status === OUTCOME.failed ? FAILED : REFUSED)]!++;

@@ -11,8 +11,8 @@
  *
  * The answer has an outcome for each call, or else one (`fit`: none): a `u8 status` and a value.
  */
-import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
-import { utf8At, utf8Length } from '../values/text.ts';
+import { ByteReader, putU32, ScriptoriumError } from '../../../service.ts';
+import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
@@ -88,25 +88,24 @@ export interface MachineDescription {
 
 /** Throws a RangeError if a name or key is too long. */
 export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
-  const bytes = calls.reduce((sum, { name, key, input }) => sum + name.length + key.length + input.length + 6, 1);
-  const writer = new ByteWriter(bytes);
-  writer.u8(kind);
-  for (const { name, key, input } of calls) {
-    writer.ascii(name);
-    writeKey(writer, key);
-    writer.u32(input.length);
-    writer.raw(input);
-  }
-  return writer.written();
+  let length = 1;
+  for (const { name, key, input } of calls) length += name.length + utf8Length(key) + input.length + 6;
+  const bytes = Buffer.allocUnsafe(length);
+  let at = bytes.writeUInt8(kind);
+  for (const { name, key, input } of calls)
+    at = writeValue(input, bytes, writeText(key, bytes, writeText(name, bytes, at)));
+  return bytes;
 }
 
-function writeKey(writer: ByteWriter, key: string): void {
-  const length = utf8Length(key);
-  if (length === key.length) writer.ascii(key);
-  else {
-    writer.u8(length);
-    writer.raw(Buffer.from(key));
-  }
+function writeText(text: string, bytes: Buffer, start: number): number {
+  const end = writeUtf8(text, bytes, start + 1);
+  bytes.writeUInt8(end - start - 1, start);
+  return end;
+}
+
+function writeValue(value: Uint8Array, bytes: Buffer, start: number): number {
+  putU32(bytes, start, value.length);
+  return copyBytes(value, bytes, start + 4);
 }
 
 /** Decodes all calls, so that malformed bytes throw before anything is changed. Inputs are views of `bytes`. */
@@ -114,9 +113,12 @@ export function decodeCalls(bytes: Uint8Array): Call[] {
   const reader = new ByteReader(bytes, 1);
   const nextValue = valuesOf(reader, bytes);
   const calls: Call[] = [];
-  while (!reader.isAtEnd) {
+  for (let name = ''; !reader.isAtEnd; ) {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
-    const name = reader.ascii(CALL_NAME);
+    // Most calls have the name of the one before.
+    const isSame = name !== '' && bytes[reader.offset] === name.length && isAsciiAt(name, bytes, reader.offset + 1);
+    if (isSame) reader.skip(1 + name.length);
+    else name = reader.ascii(CALL_NAME);
     const keyBytes = reader.u8();
     const key = keyBytes === 0 ? '' : utf8At(bytes, reader.skip(keyBytes), keyBytes);
     calls.push({ name, key, input: nextValue() });
@@ -125,13 +127,13 @@ export function decodeCalls(bytes: Uint8Array): Call[] {
 }
 
 export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
-  const writer = new ByteWriter(outcomes.reduce((sum, { value }) => sum + value.length + 5, 0));
+  const bytes = Buffer.allocUnsafe(outcomes.reduce((sum, { value }) => sum + value.length + 5, 0));
+  let at = 0;
   for (const { status, value } of outcomes) {
-    writer.u8(status);
-    writer.u32(value.length);
-    writer.raw(value);
+    bytes[at] = status;
+    at = writeValue(value, bytes, at + 1);
   }
-  return writer.written();
+  return bytes;
 }
 
 /** Leaves out the messages of errors and schemas. Copies nothing if there are none. */

@@ -4,7 +4,7 @@ import { type Call, type CallOutcome, isWorded, OUTCOME } from '../format/calls.
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
-import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
+import { checkInput, describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
@@ -17,6 +17,7 @@ const UNTOLD = 'too many errors to tell';
 const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
 const untold = (status: number): CallOutcome =>
   outcomeOf(status, status === OUTCOME.invalid ? [{ message: UNTOLD, path: [] }] : UNTOLD);
+const isNotId = (key: string): boolean => key !== 'id';
 const overloaded = (why: string): CallOutcome => outcomeOf(OUTCOME.overloaded, why);
 
 export function unknownName(kind: string, name: string, known: object): Rejection {
@@ -161,12 +162,12 @@ export class Commands {
   #after(entry: EntryContext, millis: number, name: string, input: unknown, options: TimerOptions = {}): void {
     const bytes = encodeValue(input, 'input');
     try {
-      validated(timerHandler(this.#definition, name), name, decodeValue(bytes));
+      checkInput(timerHandler(this.#definition, name), name, decodeValue(bytes));
     } catch (error) {
       // The mistake is the machine's, not that of its caller's input.
       throw error instanceof Rejection ? new TypeError(`after: ${error.message}`) : error;
     }
-    if (typeof options !== 'object' || Object.keys(options).some((key) => key !== 'id'))
+    if (typeof options !== 'object' || Object.keys(options).some(isNotId))
       throw new TypeError('after: the options are { id }');
     this.#parts.timers.after(entry.timestampMillis, millis, name, bytes, options.id);
   }

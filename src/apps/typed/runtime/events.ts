@@ -8,6 +8,7 @@ import type { LogTable } from '../../logs/state/table.ts';
 import type { EventSchemas } from '../format/definition.ts';
 import { chained } from '../values/hash.ts';
 import { simpleJsonOf } from '../values/simple-json.ts';
+import { SmallMap } from '../values/small-map.ts';
 import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
 
 const MAX_BYTES_PER_COMMAND = 4 * MAX_ENTRY_BYTES;
@@ -26,7 +27,7 @@ export class Events {
   readonly #schemas: EventSchemas | null;
   /** No part of the state: why a declared log should not have been taken over. */
   #conflict: string | null = null;
-  #pending = new Map<string, Pending>();
+  readonly #pending = new SmallMap<string, Pending>();
   #bytes = 0;
   #count = 0;
 
@@ -76,26 +77,28 @@ export class Events {
       );
     const objection = this.#objection(log, isBytes ? record : null, nowMillis);
     if (objection !== null) throw new Error(`emit: the log ${log} ${objection}`);
-    const pending = this.#pending.get(log) ?? { records: [], isJson: true };
-    this.#pending.set(log, pending);
-    pending.records.push(record);
-    pending.isJson &&= !isBytes;
+    const pending = this.#pending.get(log);
+    if (pending === undefined) this.#pending.set(log, { records: [record], isJson: !isBytes });
+    else {
+      pending.records.push(record);
+      pending.isJson &&= !isBytes;
+    }
     this.#bytes += record.length;
     this.#count++;
   }
 
   commit(entry: EntryContext): void {
     if (this.#count === 0) return;
-    for (const [log, { records, isJson }] of this.#pending) {
+    this.#pending.forEach(({ records, isJson }, log) => {
       this.#table.emit(log, records, isJson, entry);
       for (const record of records) this.checksum = chained(this.checksum, record);
-    }
+    });
     this.discard();
   }
 
   discard(): void {
     if (this.#count === 0) return;
-    this.#pending = new Map(); // `clear` would allocate in the old generation
+    this.#pending.clear();
     this.#bytes = 0;
     this.#count = 0;
   }

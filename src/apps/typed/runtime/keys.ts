@@ -11,7 +11,7 @@ import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../logs/format/
 import { Tail } from '../../logs/state/tiers/tail.ts';
 import { CALL_NAME, type Call, type CallOutcome } from '../format/calls.ts';
 import type { IdempotencyOptions } from '../format/definition.ts';
-import { addTerm, TERM } from '../values/hash.ts';
+import { hashOfKey } from '../values/hash.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
@@ -53,7 +53,7 @@ export class IdempotencyKeys {
   /** The index of each key's record. */
   readonly #byKey = new Map<string, number>();
   #outcomeBytes = 0;
-  readonly #sum = { high: 0, low: 0 };
+  #sum = 0;
 
   constructor(options: Required<IdempotencyOptions>) {
     this.#options = options;
@@ -66,7 +66,7 @@ export class IdempotencyKeys {
   }
 
   digest(): string {
-    return `${this.#byKey.size} ${this.#sum.low}`;
+    return `${this.#byKey.size} ${this.#sum}`;
   }
 
   /** The outcome of the first call with this key; 'other' if that had another name or input. */
@@ -139,7 +139,7 @@ export class IdempotencyKeys {
 
   #count(key: string, valueBytes: number, sign: 1 | -1): void {
     this.#outcomeBytes += sign * valueBytes;
-    addTerm(this.#sum, sign, TERM.holds, key, '');
+    this.#sum = (this.#sum + Math.imul(sign, hashOfKey(key))) | 0;
   }
 }
 

@@ -21,16 +21,19 @@ export class Rejection extends Error {
 
 export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ status, value: encodeValue(value) });
 
-/** The input as the handler gets it. */
-export function validated({ schema }: Handler, name: string, input: unknown): unknown {
+/** The input as the handler gets it. A default is a constant of the module, which the handler must not be able to change. */
+export const validated = (handler: Handler, name: string, input: unknown): unknown =>
+  nativeCopy(checkInput(handler, name, input));
+
+/** Throws a `Rejection` if it is invalid. */
+export function checkInput({ schema }: Handler, name: string, input: unknown): unknown {
   if (schema === null) {
     if (input === undefined) return undefined;
     throw invalid(name, [{ message: 'it takes no input; options come second, after `undefined`' }]);
   }
   const result = verdictOf(schema, name, input);
   if (result.issues !== undefined) throw invalid(name, result.issues);
-  // A default is a constant of the module, which the handler must not be able to change.
-  return nativeCopy(result.value);
+  return result.value;
 }
 
 /** What a schema says of a value. What its checks throw is thrown, even if its library catches that. */

@@ -1,5 +1,6 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
 import { ByteReader, ByteWriter } from '../../../service.ts';
+import { SmallMap } from '../values/small-map.ts';
 import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
 import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerFigures } from './status.ts';
@@ -33,7 +34,7 @@ export class TimerTable {
    * What the running command has set, or cancelled (null), by id or else by sequence. Only `commit` touches the queue, which
    * a stack that overflows within the command could leave half sorted.
    */
-  #changes = new Map<string | number, QueuedTimer | null>();
+  readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
   /** No timer fires unless `mayFire`, which must depend on the state alone. */
@@ -56,7 +57,7 @@ export class TimerTable {
   after(nowMillis: number, millis: number, command: string, input: Uint8Array, id?: string): void {
     if (typeof millis !== 'number' || !(Math.abs(millis) <= MAX_DELAY_MILLIS))
       throw new RangeError(`the delay of a timer is ${String(millis)}; give milliseconds, for up to 100 years`);
-    if (id !== undefined) this.cancel(id);
+    if (id !== undefined) checkId(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
     const sequence = this.#set + this.#setByCommand++;
     this.#changes.set(
@@ -67,9 +68,9 @@ export class TimerTable {
 
   /** Returns whether such a timer was pending. */
   cancel(id: string): boolean {
-    if (typeof id !== 'string' || id.length > MAX_ID_LENGTH)
-      throw new TypeError(`the id of a timer must be a string of up to ${MAX_ID_LENGTH} characters`);
-    const wasPending = this.#changes.has(id) ? this.#changes.get(id) !== null : this.#byId.has(id);
+    checkId(id);
+    const changed = this.#changes.get(id);
+    const wasPending = changed === undefined ? this.#byId.has(id) : changed !== null;
     if (wasPending) this.#changes.set(id, null);
     return wasPending;
   }
@@ -77,17 +78,17 @@ export class TimerTable {
   /** Every command ends with this or `rollBack`. */
   commit(): void {
     if (this.#changes.size === 0) return;
-    for (const [key, timer] of this.#changes) {
+    this.#changes.forEach((timer, key) => {
       const replaced = typeof key === 'string' ? this.#byId.get(key) : undefined;
       if (replaced !== undefined) this.#remove(replaced);
       if (timer !== null) this.#add(timer);
-    }
+    });
     this.#set += this.#setByCommand;
     this.rollBack();
   }
 
   rollBack(): void {
-    this.#changes = new Map(); // `clear` would allocate in the old generation
+    this.#changes.clear();
     this.#setByCommand = 0;
   }
 
@@ -227,6 +228,11 @@ export class TimerTable {
     if (timer.id !== null) this.#byId.delete(timer.id);
     this.#sum = (this.#sum - hashOf(timer)) | 0;
   }
+}
+
+function checkId(id: unknown): void {
+  if (typeof id !== 'string' || id.length > MAX_ID_LENGTH)
+    throw new TypeError(`the id of a timer must be a string of up to ${MAX_ID_LENGTH} characters`);
 }
 
 const isGivenUp = ({ failure }: Timer): boolean => failure?.isGivenUp === true;

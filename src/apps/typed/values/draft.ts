@@ -7,14 +7,15 @@
 import { inspect, types } from 'node:util';
 import { UnstorableValue } from './format.ts';
 import { notData, stepTo } from './kinds.ts';
-import type { Container, Stored } from './nodes.ts';
+import type { Container, Entry, Stored, Table } from './nodes.ts';
 import { checkValue, unwrap } from './walk.ts';
 
 /** What a draft needs of its transaction. */
 export interface Scope {
   readonly writable: boolean;
   readonly ended: boolean;
-  onRollback(undo: () => void): void;
+  /** Called before an entry is linked or unlinked. */
+  willRelink(table: Table, entry: Entry): void;
   /** What the user's code gets for the content of a slot. */
   lend(value: unknown, parent: Draft, key: unknown): unknown;
   /** What is stored for the content of an open slot, which lies within `depth` containers. */

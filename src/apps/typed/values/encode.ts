@@ -9,7 +9,7 @@ import {
 } from './format.ts';
 import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
 import { Container, Leaf } from './nodes.ts';
-import { pooled, SHORT_TEXT } from './text.ts';
+import { pooledCopy, SHORT_TEXT } from './text.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
 const NAN = Buffer.from('000000000000f87f', 'hex');
@@ -26,10 +26,7 @@ export class ValueWriter {
 
   /** Returns a copy of what was written, and starts anew. */
   take(): Uint8Array {
-    const { length } = this;
-    const taken = pooled(length);
-    if (length > SHORT_TEXT) this.#bytes.copy(taken, 0, 0, length);
-    else for (let at = 0; at < length; at++) taken[at] = this.#bytes[at]!;
+    const taken = pooledCopy(this.#bytes, this.length);
     this.length = 0;
     return taken;
   }
@@ -115,10 +112,11 @@ class Encoder extends ValueWriter {
   objects = 0;
 
   value(value: unknown, depth: number): void {
-    if (isPrimitive(value)) {
-      this.primitive(value);
-      return;
-    }
+    if (isPrimitive(value)) this.primitive(value);
+    else this.#object(value, depth);
+  }
+
+  #object(value: unknown, depth: number): void {
     if (++this.objects > MAX_VALUE_OBJECTS) {
       throw new UnstorableValue(`takes the value beyond ${MAX_VALUE_OBJECTS} objects: send less`);
     }

@@ -1,6 +1,6 @@
 /**
- * The 64-bit hash behind a store's digest. It finds accidents, not attacks. It is part of the format, since workers
- * compare digests. The halves live in module variables, so that hashing allocates nothing.
+ * The hash behind a store's digest: 64 bits of a value, and 32 of a key. It finds accidents, not attacks. It is part of the
+ * format, since workers compare digests. Each half has its own multiplier, so a processor computes both at once.
  */
 
 import type { Primitive } from './kinds.ts';
@@ -11,92 +11,97 @@ export interface Hashed {
   low: number;
 }
 
-let high = 0;
-let low = 0;
+const HIGH = 0x85eb_ca6b | 0;
+const LOW = 0xc2b2_ae35 | 0;
+const SEED = { high: 0x243f_6a88, low: 0x1319_8a2e } as const;
+const TYPE = { string: 1, bigint: 2, number: 3, object: 4, other: 5, bytes: 6 } as const;
 const FLOAT = new DataView(new ArrayBuffer(8));
 
-function mix(word: number): void {
-  high = Math.imul(high ^ word, 0x85ebca6b);
-  high ^= high >>> 15;
-  low = Math.imul((low + high) | 0, 0xc2b2ae35);
-  low ^= low >>> 13;
-  high = (high + low) | 0;
+/** The hash that was made last, so that hashing allocates nothing. */
+const last: Hashed = { high: 0, low: 0 };
+
+function mix(hash: number, word: number, multiplier: number): number {
+  const product = Math.imul(hash ^ word, multiplier);
+  const folded = Math.imul(product ^ (product >>> 15), multiplier);
+  return folded ^ (folded >>> 13);
 }
 
-function mixText(type: number, text: string): void {
-  mix(type);
-  mix(text.length);
-  // This is `mix` for each character, with the halves in registers.
-  let upper = high | 0;
-  let lower = low | 0;
-  for (let at = 0; at < text.length; at++) {
-    upper = Math.imul(upper ^ text.charCodeAt(at), 0x85ebca6b);
-    upper ^= upper >>> 15;
-    lower = Math.imul((lower + upper) | 0, 0xc2b2ae35);
-    lower ^= lower >>> 13;
-    upper = (upper + lower) | 0;
+function hashWords(type: number, first: number, second: number): void {
+  last.high = mix(mix(SEED.high, first, HIGH) + type, second, HIGH);
+  last.low = mix(mix(SEED.low, second, LOW) + type, first, LOW);
+}
+
+function hashText(type: number, text: string): void {
+  const { length } = text;
+  let high = mix(SEED.high, 8 * length + type, HIGH);
+  let low = mix(SEED.low, 8 * length + type, LOW);
+  for (let at = 0; at < length; at += 2) {
+    const word = text.charCodeAt(at) | (at + 1 < length ? text.charCodeAt(at + 1) << 16 : 0);
+    high = mix(high, word, HIGH);
+    low = mix(low, word, LOW);
   }
-  high = upper;
-  low = lower;
+  last.high = high;
+  last.low = low;
 }
 
-function mixValue(value: Primitive | Hashed): void {
-  if (typeof value === 'string') mixText(1, value);
-  else if (typeof value === 'bigint') mixText(2, value.toString(16));
+function hashBytes(seed: number, bytes: Uint8Array): void {
+  const { length } = bytes;
+  hashWords(TYPE.bytes, seed, length);
+  let { high, low } = last;
+  for (let at = 0; at < length; ) {
+    let word = bytes[at++]!;
+    if (at + 3 <= length) word |= (bytes[at++]! << 8) | (bytes[at++]! << 16) | (bytes[at++]! << 24);
+    high = mix(high, word, HIGH);
+    low = mix(low, word, LOW);
+  }
+  last.high = high;
+  last.low = low;
+}
+
+function hashValue(value: Primitive | Hashed): void {
+  if (typeof value === 'string') hashText(TYPE.string, value);
+  else if (typeof value === 'object' && value !== null) hashWords(TYPE.object, value.high, value.low);
   else if (typeof value === 'number' && !Number.isNaN(value)) {
     FLOAT.setFloat64(0, value);
-    mix(3);
-    mix(FLOAT.getInt32(0));
-    mix(FLOAT.getInt32(4));
-  } else if (typeof value === 'object' && value !== null) {
-    mix(4);
-    mix(value.high);
-    mix(value.low);
-  } else mixText(5, String(value));
+    hashWords(TYPE.number, FLOAT.getInt32(0), FLOAT.getInt32(4));
+  } else if (typeof value === 'bigint') hashText(TYPE.bigint, value.toString(16));
+  else hashText(TYPE.other, String(value));
 }
 
-function start(domain: number): void {
-  high = 0x243f6a88;
-  low = 0x13198a2e;
-  mix(domain);
+/** A key is in several terms, and in new ones at each change of its value. So its entry keeps this. */
+export function hashOfKey(key: Primitive): number {
+  hashValue(key);
+  return last.low;
 }
 
-function finish(sum: Hashed, sign: 1 | -1): void {
-  mix(0);
-  mix(0);
-  sum.high = (sum.high + sign * high) | 0;
-  sum.low = (sum.low + sign * low) | 0;
+function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
+  const high = mix(mix(last.high, word, HIGH), last.low, HIGH);
+  const low = mix(mix(last.low + word, 0, LOW), word, LOW);
+  sum.high = (sum.high + Math.imul(sign, high)) | 0;
+  sum.low = (sum.low + Math.imul(sign, low)) | 0;
 }
 
-/** What a term of a sum says: a key has a value; a key follows another; a table or leaf is of a kind; bytes; an item. */
-export const TERM = { holds: 1, follows: 2, is: 3, bytes: 4, item: 5 } as const;
-
-/** Adds the hash of a pair to `sum`, or takes it away again. */
-export function addTerm(sum: Hashed, sign: 1 | -1, term: number, left: Primitive, right: Primitive | Hashed): void {
-  start(term);
-  mixValue(left);
-  mixValue(right);
-  finish(sum, sign);
+/** Adds to `sum` the term which says that a key has a value, or takes it away again. */
+export function addValue(sum: Hashed, sign: 1 | -1, keyHash: number, value: Primitive | Hashed): void {
+  hashValue(value);
+  addLast(sum, sign, keyHash);
 }
 
-export function addBytes(sum: Hashed, bytes: Uint8Array): void {
-  start(TERM.bytes);
-  mixBytes(bytes);
-  finish(sum, 1);
+/** The same for the term which says that a key follows another. */
+export function addOrder(sum: Hashed, sign: 1 | -1, earlierHash: number, laterHash: number): void {
+  hashWords(0, earlierHash, laterHash);
+  addLast(sum, sign, 0);
+}
+
+export function addBytes(sum: Hashed, keyHash: number, bytes: Uint8Array): void {
+  hashBytes(0, bytes);
+  addLast(sum, 1, keyHash);
 }
 
 /** A 32-bit checksum of all that `before` stands for, followed by `bytes`. */
 export function chained(before: number, bytes: Uint8Array): number {
-  start(before);
-  mixBytes(bytes);
-  return low >>> 0;
-}
-
-function mixBytes(bytes: Uint8Array): void {
-  mix(bytes.length);
-  for (let at = 0; at < bytes.length; at += 4) {
-    mix(bytes[at]! | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24));
-  }
+  hashBytes(before | 0, bytes);
+  return last.low >>> 0;
 }
 
 /**
@@ -122,12 +127,9 @@ const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 
 /** Adds the item at `index` to the hash of an array, or takes it away again. */
 export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitive | Hashed): void {
-  start(TERM.item);
-  mixValue(item);
-  mix(0);
-  mix(0);
-  sum.high = reduced(sum.high + sign * timesPower(reduced(high), HIGH_BASE, index));
-  sum.low = reduced(sum.low + sign * timesPower(reduced(low), LOW_BASE, index));
+  hashValue(item);
+  sum.high = reduced(sum.high + sign * timesPower(reduced(last.high), HIGH_BASE, index));
+  sum.low = reduced(sum.low + sign * timesPower(reduced(last.low), LOW_BASE, index));
 }
 
 /** Moves all items of an array's hash one place to the front. The first must have been taken away. */
@@ -139,6 +141,6 @@ export function shiftItems(sum: Hashed): void {
 /** The hash of one value, as 16 hexadecimal digits. */
 export function digestOf(value: Primitive | Hashed): string {
   const sum = { high: 0, low: 0 };
-  addTerm(sum, 1, TERM.holds, undefined, value);
+  addValue(sum, 1, 0, value);
   return [sum.high, sum.low].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
 }

@@ -3,7 +3,8 @@
  * a hash of its content: a sum with a term for each entry, so that one entry changes it in constant time.
  */
 
-import { addBytes, addItem, addTerm, type Hashed, TERM } from './hash.ts';
+import { TAG } from './format.ts';
+import { addBytes, addItem, addOrder, addValue, type Hashed, hashOfKey } from './hash.ts';
 import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
 
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
@@ -22,9 +23,8 @@ export class Leaf implements Hashed {
 
   constructor(value: Date | Uint8Array) {
     this.value = copyOf(value);
-    if (this.value instanceof Uint8Array) addBytes(this, this.value);
-    else addTerm(this, 1, TERM.is, 'date', this.value.getTime());
-    if (Buffer.isBuffer(value)) addTerm(this, 1, TERM.is, 'buffer', 0);
+    if (this.value instanceof Uint8Array) addBytes(this, Buffer.isBuffer(value) ? TAG.buffer : TAG.bytes, this.value);
+    else addValue(this, 1, TAG.date, this.value.getTime());
   }
 
   get changed(): boolean {
@@ -95,6 +95,7 @@ export class List extends Container {
 /** No class: V8 learns that the objects of a literal live long, and then makes them where it need not move them. */
 export interface Entry {
   readonly key: Primitive;
+  readonly keyHash: number;
   value: unknown;
   previous: Entry | undefined;
   next: Entry | undefined;
@@ -122,7 +123,7 @@ export class Table extends Container {
 
   constructor(kind: ContainerKind) {
     super(kind);
-    addTerm(this, 1, TERM.is, kind, 0);
+    this.low = -TAG[kind]; // negative, unlike the hash of any array
   }
 
   get size(): number {
@@ -131,19 +132,29 @@ export class Table extends Container {
 
   find(key: unknown): Entry | undefined {
     if (this.#index !== undefined) return this.#index.get(key);
+    const isNan = Number.isNaN(key);
     let entry = this.first;
-    while (entry !== undefined && entry.key !== key && !Object.is(entry.key, key)) entry = entry.next;
+    while (entry !== undefined && entry.key !== key && !(isNan && Number.isNaN(entry.key))) entry = entry.next;
     return entry;
   }
 
   append(key: Primitive, value: Stored): void {
-    this.link(this.entryFor(key, value));
-    addTerm(this, 1, TERM.holds, key, value);
+    const entry = this.entryFor(key, value);
+    this.link(entry);
+    addValue(this, 1, entry.keyHash, value);
   }
 
   /** A new entry for `link`, which leaves the term of its value to the caller. */
   entryFor(key: Primitive, value: unknown): Entry {
-    const entry: Entry = { key, value, previous: undefined, next: undefined, linked: false, open: false };
+    const entry: Entry = {
+      key,
+      keyHash: hashOfKey(key),
+      value,
+      previous: undefined,
+      next: undefined,
+      linked: false,
+      open: false,
+    };
     if (this.#isOrdered(entry)) entry.previous = this.#last;
     else entry.next = this.first;
     return entry;
@@ -205,10 +216,10 @@ export class Table extends Container {
   #hashOrder(entry: Entry, sign: 1 | -1): void {
     if (!this.#isOrdered(entry)) return;
     const { previous, next } = entry;
-    if (next !== undefined) addTerm(this, sign, TERM.follows, entry.key, next.key);
+    if (next !== undefined) addOrder(this, sign, entry.keyHash, next.keyHash);
     if (previous === undefined || !this.#isOrdered(previous)) return;
-    addTerm(this, sign, TERM.follows, previous.key, entry.key);
-    if (next !== undefined) addTerm(this, sign === 1 ? -1 : 1, TERM.follows, previous.key, next.key);
+    addOrder(this, sign, previous.keyHash, entry.keyHash);
+    if (next !== undefined) addOrder(this, sign === 1 ? -1 : 1, previous.keyHash, next.keyHash);
   }
 
   #buildIndex(): void {

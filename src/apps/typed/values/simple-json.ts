@@ -1,9 +1,12 @@
 /** Writes the JSON of common events straight into bytes, which spares a replacer, a string and two calls into Node.js. */
-import { pooled } from './text.ts';
+import { pooledCopy } from './text.ts';
 
 const MAX_DEPTH = 8;
-const scratch = new Uint8Array(1024);
-let length = 0;
+const MAX_BYTES = 1024;
+/** Each function takes the place where it writes, and returns the next. This one is beyond the end, so they all pass it on. */
+const NOT_SIMPLE = MAX_BYTES + 1;
+const [QUOTE, BACKSLASH] = [0x22, 0x5c];
+const scratch = new Uint8Array(MAX_BYTES);
 let isBusy = false;
 
 /**
@@ -13,60 +16,56 @@ let isBusy = false;
 export function simpleJsonOf(value: unknown): Uint8Array | undefined {
   if (isBusy) return undefined; // a getter has emitted an event of its own
   isBusy = true;
-  length = 0;
   try {
-    if (!writeValue(value, 0)) return undefined;
+    const length = writeValue(value, 0, 0);
+    return length === NOT_SIMPLE ? undefined : pooledCopy(scratch, length);
   } finally {
     isBusy = false;
   }
-  const count = length;
-  const bytes = pooled(count);
-  for (let at = 0; at < count; at++) bytes[at] = scratch[at]!;
-  return bytes;
 }
 
-function writeValue(value: unknown, depth: number): boolean {
-  if (typeof value === 'string') return writeString(value);
-  if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return writeText(`${value}`);
-  if (typeof value !== 'object' || depth === MAX_DEPTH || 'toJSON' in value) return false;
-  if (Array.isArray(value)) return writeMark('[') && writeItems(value, depth + 1) && writeMark(']');
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  return writeMark('{') && writeProperties(value as Record<string, unknown>, depth + 1) && writeMark('}');
+function writeValue(value: unknown, start: number, depth: number): number {
+  if (typeof value === 'string') return writeString(value, start);
+  if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return writeText(`${value}`, start);
+  if (typeof value !== 'object' || depth === MAX_DEPTH || 'toJSON' in value) return NOT_SIMPLE;
+  if (Array.isArray(value)) return writeMark(']', writeItems(value, writeMark('[', start), depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return NOT_SIMPLE;
+  return writeMark('}', writeProperties(value as Record<string, unknown>, writeMark('{', start), depth + 1));
 }
 
-function writeItems(items: readonly unknown[], depth: number): boolean {
-  for (let at = 0; at < items.length; at++)
-    if (!((at === 0 || writeMark(',')) && writeValue(items[at], depth))) return false;
-  return true;
+function writeItems(items: readonly unknown[], start: number, depth: number): number {
+  let at = start;
+  for (let index = 0; index < items.length && at !== NOT_SIMPLE; index++)
+    at = writeValue(items[index], index === 0 ? at : writeMark(',', at), depth);
+  return at;
 }
 
-function writeProperties(object: Record<string, unknown>, depth: number): boolean {
-  const start = length;
+function writeProperties(object: Record<string, unknown>, start: number, depth: number): number {
+  let at = start;
   for (const key in object) {
+    if (at === NOT_SIMPLE) break;
     const value = object[key];
     if (value === undefined) continue;
-    if (length > start && !writeMark(',')) return false;
-    if (!(writeString(key) && writeMark(':') && writeValue(value, depth))) return false;
+    if (at > start) at = writeMark(',', at);
+    at = writeValue(value, writeMark(':', writeString(key, at)), depth);
   }
-  return true;
+  return at;
 }
 
-const writeString = (text: string): boolean => writeMark('"') && writeText(text) && writeMark('"');
+const writeString = (text: string, start: number): number => writeMark('"', writeText(text, writeMark('"', start)));
 
-function writeMark(mark: string): boolean {
-  if (length === scratch.length) return false;
-  scratch[length++] = mark.charCodeAt(0);
-  return true;
+function writeMark(mark: string, at: number): number {
+  if (at >= MAX_BYTES) return NOT_SIMPLE;
+  scratch[at] = mark.charCodeAt(0);
+  return at + 1;
 }
 
-function writeText(text: string): boolean {
-  const start = length;
-  if (start + text.length > scratch.length) return false;
+function writeText(text: string, start: number): number {
+  if (start + text.length > MAX_BYTES) return NOT_SIMPLE;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code < 0x20 || code > 0x7e || code === 0x22 || code === 0x5c) return false;
+    if (code < 0x20 || code > 0x7e || code === QUOTE || code === BACKSLASH) return NOT_SIMPLE;
     scratch[start + at] = code;
   }
-  length += text.length;
-  return true;
+  return start + text.length;
 }

@@ -7,9 +7,9 @@ import type { Primitive } from './kinds.ts';
 import { Container, Leaf, List, type Stored, type Table } from './nodes.ts';
 import { Transaction } from './transaction.ts';
 
-function asRoot(make: () => Stored): Stored {
+function asRoot(state: unknown, transaction?: Transaction): Stored {
   try {
-    return make();
+    return transaction === undefined ? copy(state, 0) : transaction.settle(state, 0);
   } catch (error) {
     throw UnstorableValue.under('state', error);
   }
@@ -26,7 +26,7 @@ export class Store<State = unknown> {
 
   /** Copies `initial`. Throws `UnstorableValue` if it is not plain data. */
   constructor(initial: State) {
-    this.#root = asRoot(() => copy(initial, 0));
+    this.#root = asRoot(initial);
   }
 
   /** Throws `MalformedValue` unless `pieces` are those of one `snapshot()`. */
@@ -46,7 +46,7 @@ export class Store<State = unknown> {
     let committed = false;
     try {
       const result = change(transaction.lend(this.#root) as State);
-      this.#root = asRoot(() => transaction.settle(this.#root, 0));
+      this.#root = asRoot(this.#root, transaction);
       this.#commits++;
       committed = true;
       return result;

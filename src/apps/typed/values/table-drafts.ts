@@ -2,16 +2,23 @@
 
 import { DRAFT, Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
-import { addTerm, TERM } from './hash.ts';
+import { addValue } from './hash.ts';
 import { checkedKey, isLock, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
 import { type Entry, NODE, type Stored, type Table } from './nodes.ts';
 
 const TARGET = emptyTarget({});
 const DICTIONARY_TARGET = emptyTarget(Object.create(null));
 
+interface Opened {
+  readonly entry: Entry;
+  /** What it held. */
+  readonly before: unknown;
+  readonly earlier: Opened | undefined;
+}
+
 abstract class TableDraft extends Draft<Table> {
-  /** The open entries, and what each held before. */
-  readonly #opened: { readonly entry: Entry; readonly before: unknown }[] = [];
+  /** The entry that was opened last. Most drafts open one or two, for which an array is too large. */
+  #opened: Opened | undefined = undefined;
 
   constructor(scope: Scope, node: Table, parent: Draft | undefined, key: unknown) {
     super(node.kind === 'dictionary' ? DICTIONARY_TARGET : TARGET, scope, node, parent, key);
@@ -36,8 +43,8 @@ abstract class TableDraft extends Draft<Table> {
     if (node.size >= MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
     const added = node.entryFor(key, admitted);
     added.open = true;
-    this.#opened.push({ entry: added, before: undefined });
-    this.scope.onRollback(() => added.linked && node.unlink(added));
+    this.#opened = { entry: added, before: undefined, earlier: this.#opened };
+    this.scope.willRelink(node, added);
     node.link(added);
   }
 
@@ -46,27 +53,29 @@ abstract class TableDraft extends Draft<Table> {
     const entry = node.find(key);
     if (entry === undefined) return false;
     this.#open(entry);
-    this.scope.onRollback(() => entry.linked || node.link(entry));
+    this.scope.willRelink(node, entry);
     node.unlink(entry);
     return true;
   }
 
   settle(depth: number): void {
     const { node } = this;
-    for (const { entry } of this.#opened) {
+    for (let opened = this.#opened; opened !== undefined; opened = opened.earlier) {
+      const { entry } = opened;
       if (!entry.linked) continue;
       try {
         const value = this.scope.settle(entry.value, depth + 1);
-        if (!Object.is(value, entry.value)) entry.value = value;
+        if (value !== entry.value) entry.value = value;
       } catch (error) {
         throw UnstorableValue.under(stepTo(node.kind, entry.key), error);
       }
-      addTerm(node, 1, TERM.holds, entry.key, entry.value as Stored);
+      addValue(node, 1, entry.keyHash, entry.value as Stored);
     }
   }
 
   override release(committed: boolean): void {
-    for (const { entry, before } of this.#opened) {
+    for (let opened = this.#opened; opened !== undefined; opened = opened.earlier) {
+      const { entry, before } = opened;
       entry.open = false;
       if (!committed) entry.value = before;
     }
@@ -75,9 +84,9 @@ abstract class TableDraft extends Draft<Table> {
 
   #open(entry: Entry): void {
     if (entry.open) return;
-    this.#opened.push({ entry, before: entry.value });
+    this.#opened = { entry, before: entry.value, earlier: this.#opened };
     entry.open = true;
-    addTerm(this.node, -1, TERM.holds, entry.key, entry.value as Stored);
+    addValue(this.node, -1, entry.keyHash, entry.value as Stored);
   }
 }
 

@@ -1,6 +1,8 @@
 /** Converts between text and bytes. Most texts are short and ASCII, and for those a loop is faster than a call into Node.js. */
 
 export const SHORT_TEXT = 64;
+/** Up to so many, a loop copies faster than a call. */
+const FEW_BYTES = 16;
 
 /** An array for each length. One call of `fromCharCode` makes a flat string, where `+=` makes a string for each character. */
 const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
@@ -41,8 +43,14 @@ export function writeUtf8(text: string, target: Buffer, start: number): number {
 
 /** There must be room for them. Returns where they end. */
 export function copyBytes(bytes: Uint8Array, target: Uint8Array, start: number): number {
-  target.set(bytes, start);
+  if (bytes.length > FEW_BYTES) target.set(bytes, start);
+  else for (let at = 0; at < bytes.length; at++) target[start + at] = bytes[at]!;
   return start + bytes.length;
+}
+
+export function isAsciiAt(text: string, bytes: Uint8Array, start: number): boolean {
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) !== bytes[start + at]) return false;
+  return true;
 }
 
 const recentNames = Array.from({ length: 1024 }, () => '');
@@ -53,9 +61,7 @@ export function nameAt(bytes: Uint8Array, start: number, length: number): string
   for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;
   const slot = hash & (recentNames.length - 1);
   const recent = recentNames[slot]!;
-  let same = 0;
-  while (same < length && same < recent.length && recent.charCodeAt(same) === bytes[start + same]) same++;
-  if (same === length && same === recent.length) return recent;
+  if (recent.length === length && isAsciiAt(recent, bytes, start)) return recent;
   const name = shortAsciiAt(bytes, start, length);
   if (name !== undefined) recentNames[slot] = name;
   return name;
@@ -65,13 +71,16 @@ const POOL_BYTES = 16 * 1024;
 let pool = new ArrayBuffer(POOL_BYTES);
 let poolUsed = 0;
 
-/** New bytes for a short life. An `ArrayBuffer` of their own would cost more than to fill them. */
-export function pooled(length: number): Uint8Array {
-  if (length > POOL_BYTES / 8) return new Uint8Array(length);
+/** The first `length` of `bytes`, for a short life. An `ArrayBuffer` of their own would cost more than to fill it. */
+export function pooledCopy(bytes: Uint8Array, length: number): Uint8Array {
+  if (length > POOL_BYTES / 8) return new Uint8Array(bytes.subarray(0, length));
   if (poolUsed + length > POOL_BYTES) {
     pool = new ArrayBuffer(POOL_BYTES);
     poolUsed = 0;
   }
+  const copy = new Uint8Array(pool, poolUsed, length);
   poolUsed += length;
-  return new Uint8Array(pool, poolUsed - length, length);
+  if (length > SHORT_TEXT) copy.set(bytes.subarray(0, length));
+  else for (let at = 0; at < length; at++) copy[at] = bytes[at]!;
+  return copy;
 }

@@ -4,24 +4,31 @@ import { type Draft, readOnly, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { hasProperties, isPrimitive, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { ListDraft } from './list-draft.ts';
-import { Container, copyOf, Leaf, List, type Stored, type Table } from './nodes.ts';
+import { Container, copyOf, type Entry, Leaf, List, type Stored, type Table } from './nodes.ts';
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
+
+interface Relinked {
+  readonly table: Table;
+  readonly entry: Entry;
+  readonly wasLinked: boolean;
+  readonly earlier: Relinked | undefined;
+}
 
 /** One call of `transact` or `view`: the drafts and copies that it has lent, and how to undo what was done to them. */
 export class Transaction implements Scope {
   readonly writable: boolean;
   ended = false;
   readonly #drafts: Draft[] = [];
-  readonly #undos: (() => void)[] = [];
+  #relinked: Relinked | undefined = undefined;
   readonly #leaves: { readonly leaf: Leaf; readonly parent: Draft | undefined; readonly key: unknown }[] = [];
 
   constructor(writable: boolean) {
     this.writable = writable;
   }
 
-  onRollback(undo: () => void): void {
-    this.#undos.push(undo);
+  willRelink(table: Table, entry: Entry): void {
+    this.#relinked = { table, entry, wasLinked: entry.linked, earlier: this.#relinked };
   }
 
   lend(value: unknown, parent?: Draft, key?: unknown): unknown {
@@ -46,7 +53,7 @@ export class Transaction implements Scope {
       return value.changed ? new Leaf(value.lent!) : value;
     }
     const node = unwrap(value as object);
-    if (!(node instanceof Container)) return build(node, depth, (child, below) => this.settle(child, below));
+    if (!(node instanceof Container)) return this.#build(node, depth);
     const draft = this.#draftOf(node);
     if (draft === undefined || draft.phase === 'settled') return copy(node, depth);
     if (draft.phase === 'settling') throw new UnstorableValue('contains itself: refer to it by an id instead');
@@ -64,22 +71,35 @@ export class Transaction implements Scope {
   }
 
   end(committed: boolean): void {
-    if (!committed) for (const undo of this.#undos.reverse()) undo();
+    if (!committed) this.#undoLinks();
     for (const draft of this.#drafts) draft.release(committed);
     for (const { leaf } of this.#leaves) leaf.lent = undefined;
     this.ended = true;
   }
 
+  #build(source: object, depth: number): Stored {
+    return build(source, depth, (child, below) => this.settle(child, below));
+  }
+
+  #undoLinks(): void {
+    for (let change = this.#relinked; change !== undefined; change = change.earlier) {
+      const { table, entry, wasLinked } = change;
+      if (entry.linked === wasLinked) continue; // the stack has overflowed before the change
+      if (wasLinked) table.link(entry);
+      else table.unlink(entry);
+    }
+  }
+
   #draftOf(node: Container): Draft | undefined {
-    const draft = this.#drafts[node.draftIndex];
+    const draft = node.draftIndex < this.#drafts.length ? this.#drafts[node.draftIndex] : undefined;
     return draft?.node === node ? draft : undefined;
   }
 
   #draft(node: Container, parent: Draft | undefined, key: unknown): Draft {
-    const draft =
-      node instanceof List
-        ? new ListDraft(this, node, parent, key)
-        : new (hasProperties(node.kind) ? ObjectDraft : CollectionDraft)(this, node as Table, parent, key);
+    let draft: Draft;
+    if (hasProperties(node.kind)) draft = new ObjectDraft(this, node as Table, parent, key);
+    else if (node instanceof List) draft = new ListDraft(this, node, parent, key);
+    else draft = new CollectionDraft(this, node as Table, parent, key);
     node.draftIndex = this.#drafts.push(draft) - 1;
     return draft;
   }

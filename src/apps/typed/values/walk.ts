@@ -63,5 +63,10 @@ export function checkValue(value: unknown, depth = 0): void {
   const kind = kindOf(object);
   if (kind === 'date' || kind === 'bytes') return;
   if (depth >= MAX_DEPTH) throw tooDeep();
-  visitEntries(object, kind, (_key, child) => checkValue(child, depth + 1));
+  checkEntries(object, kind, depth + 1);
+}
+
+/** Apart from `checkValue`, which would else allocate the scope of this closure for each primitive. */
+function checkEntries(container: object, kind: ContainerKind, depth: number): void {
+  visitEntries(container, kind, (_key, child) => checkValue(child, depth));
 }
