@@ -7,7 +7,7 @@
 import { inspect, types } from 'node:util';
 import { UnstorableValue } from './format.ts';
 import { notData, stepTo } from './kinds.ts';
-import type { Container, Entry, Stored, Table } from './nodes.ts';
+import { type Container, DRAFT, type Entry, type Stored, type Table } from './nodes.ts';
 import { checkValue, unwrap } from './walk.ts';
 
 /** What a draft needs of its transaction. */
@@ -33,9 +33,6 @@ export function emptyTarget<T extends object>(target: T): T {
     },
   });
 }
-
-/** The property by which a proxy gives away its draft. */
-export const DRAFT = Symbol('draft');
 
 export const draftOf = (value: unknown): Draft | undefined =>
   types.isProxy(value) ? (value as { [DRAFT]?: Draft })[DRAFT] : undefined;
@@ -110,11 +107,13 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
     return UnstorableValue.under(this.pathTo(key), error);
   }
 
-  abstract set(target: object, key: string | symbol, value: unknown): boolean;
+  abstract set(target: object, key: string | symbol, value: unknown, receiver: unknown): boolean;
 
   defineProperty(target: object, key: string | symbol, property: PropertyDescriptor): boolean {
-    const { writable, enumerable, configurable } = property;
-    if (writable && enumerable && configurable) return this.set(target, key, property.value);
+    const merged = { ...Reflect.getOwnPropertyDescriptor(this.proxy, key), ...property };
+    const isPlain = (merged.enumerable && merged.configurable) || (key === 'length' && Array.isArray(target));
+    if (isPlain && merged.writable && !('get' in merged || 'set' in merged))
+      return this.set(target, key, merged.value, this.proxy);
     throw this.refusal(key, notData('a getter, a setter, or a hidden or fixed property'));
   }
 
@@ -126,6 +125,10 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
     throw new TypeError(`${this.path} cannot be sealed: a snapshot would not keep that`);
   }
 }
+
+/** An assignment to an object that inherits from a draft reaches the draft's trap, but must change only that object. */
+export const setOnHeir = (heir: unknown, key: string | symbol, value: unknown): boolean =>
+  Reflect.set(Object.create(null), key, value, heir);
 
 export const readOnly = (path: string) =>
   new TypeError(`${path} cannot be changed here, where the state is only read: change a copy, or use a command`);

@@ -67,7 +67,10 @@ export function kindOf(value: object): Kind {
     if (!isEqual(value, bare)) refuseOtherProperties(value, 'bytes');
     return 'bytes';
   }
-  throw notData(`an instance of ${prototype.constructor?.name || 'a class'}`);
+  const name = prototype.constructor?.name || 'a class';
+  throw notData(
+    name === 'Object' ? 'an object with a prototype of its own, or from another realm' : `an instance of ${name}`,
+  );
 }
 
 /** How a path spells the step to `key`. */

@@ -1,8 +1,8 @@
-import { DRAFT, Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
+import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { addItem, shiftItems } from './hash.ts';
 import { hole, isIndex, MAX_ENTRIES, stepTo, strayProperty, tooMany } from './kinds.ts';
-import { type List, NODE, type Stored } from './nodes.ts';
+import { DRAFT, type List, type Stored } from './nodes.ts';
 
 const TARGET = emptyTarget([]);
 
@@ -10,6 +10,11 @@ const indexOf = (key: string | symbol) => (typeof key === 'string' && isIndex(ke
 
 /** An array. The native methods work on it through the traps. They make holes on their way, so only the commit refuses those. */
 export class ListDraft extends Draft<List> {
+  static readonly #shiftMethod = Object.freeze(function shift(this: { [DRAFT]?: ListDraft }): unknown {
+    const draft = this[DRAFT];
+    return draft?.proxy === this ? draft.#shift() : Array.prototype.shift.call(this);
+  });
+
   readonly #oldHead: number;
   readonly #oldEnd: number;
   /** What the open slots before the old end held. All slots from the old end on are open. */
@@ -26,12 +31,12 @@ export class ListDraft extends Draft<List> {
     if (key === 'length') return node.size;
     const index = indexOf(key);
     if (index !== undefined) return this.#read(index);
-    if (key === 'shift') return () => this.#shift();
-    if (key === DRAFT) return this;
-    return key === NODE ? node : Reflect.get(Array.prototype, key);
+    if (key === 'shift') return ListDraft.#shiftMethod;
+    return key === DRAFT ? this : Reflect.get(Array.prototype, key, this.proxy);
   }
 
-  set(_target: object, key: string | symbol, value: unknown): boolean {
+  set(_target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    if (receiver !== this.proxy) return setOnHeir(receiver, key, value);
     const { slots, head } = this.writableNode;
     const index = indexOf(key);
     if (index === undefined && key !== 'length') throw this.refusal(key, strayProperty('array', key));

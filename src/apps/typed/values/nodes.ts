@@ -10,8 +10,8 @@ import { type ContainerKind, hasProperties, isIndex, type Primitive } from './ki
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
 export type Stored = Primitive | Leaf | List | Table;
 
-/** The property by which a draft gives away its node. */
-export const NODE = Symbol('node');
+/** The property by which a proxy gives away its draft. */
+export const DRAFT = Symbol('draft');
 
 /** A Date or bytes. It never changes: a command gets a native copy, which is compared with it at the end. */
 export class Leaf implements Hashed {

@@ -1,10 +1,10 @@
 /** The drafts of objects, Maps and Sets. */
 
-import { DRAFT, Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
+import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { addValue } from './hash.ts';
 import { checkedKey, isLock, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
-import { type Entry, NODE, type Stored, type Table } from './nodes.ts';
+import { DRAFT, type Entry, type Stored, type Table } from './nodes.ts';
 
 const TARGET = emptyTarget({});
 const DICTIONARY_TARGET = emptyTarget(Object.create(null));
@@ -96,14 +96,14 @@ const isInherited = ({ kind }: Table, key: string | symbol) =>
 
 export class ObjectDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
-    if (key === NODE) return this.node;
+    if (key === DRAFT) return this;
     const entry = this.node.find(key);
     if (entry !== undefined) return this.read(entry);
-    if (key === DRAFT) return this;
     return isInherited(this.node, key) ? Reflect.get(Object.prototype, key) : undefined;
   }
 
-  set(_target: object, key: string | symbol, value: unknown): boolean {
+  set(_target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    if (receiver !== this.proxy) return setOnHeir(receiver, key, value);
     if (typeof key === 'symbol') throw this.refusal(key, strayProperty('object', key));
     this.write(key, value);
     return true;
@@ -133,7 +133,6 @@ export class CollectionDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
     if (key === DRAFT) return this;
     const { node } = this;
-    if (key === NODE) return node;
     if (key === 'size') return node.size;
     const method = (node.kind === 'map' ? MAP_METHODS : SET_METHODS).get(key);
     return method ?? Reflect.get(this.getPrototypeOf(), key, this.proxy);

@@ -1,6 +1,5 @@
 /** Reads a value that may be made of native objects, drafts and nodes, in any mixture. */
 
-import { types } from 'node:util';
 import { UnstorableValue } from './format.ts';
 import {
   type ContainerKind,
@@ -16,12 +15,12 @@ import {
   type Visitor,
   visitEntries,
 } from './kinds.ts';
-import { Container, Leaf, List, NODE, type Table } from './nodes.ts';
+import { Container, DRAFT, Leaf, List, type Table } from './nodes.ts';
 
-/** The node behind a draft; any other object is returned as it is. */
+/** The node behind a draft; any other object is returned as it is, also one that inherits from a draft or wraps it. */
 export function unwrap(value: object): object {
-  const node = (value as { [NODE]?: Container })[NODE];
-  return node !== undefined && types.isProxy(value) ? node : value;
+  const draft = (value as { [DRAFT]?: { proxy: object; node: Container } })[DRAFT];
+  return draft?.proxy === value ? draft.node : value;
 }
 
 /** Visits the entries of a native container or a node in order; a Set's have no value. */

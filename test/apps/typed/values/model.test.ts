@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
+import { decodeValue, encodeValue, nativeCopy, Store } from '../../../../src/apps/typed/values/index.ts';
 import { budget } from '../../../harness/tier.ts';
 import { container, describe, primitive, text, treeOf, value } from './arbitraries.ts';
 
@@ -39,6 +39,9 @@ function actionsOn(target: object, given: unknown, { at, text, primitive }: Step
       () => target.copyWithin(0, index),
       () => Reflect.set(target, 'length', index),
       () => Reflect.set(target, index, given),
+      () => Reflect.set(new Proxy(target, {}), 'length', index),
+      () => Reflect.set(Object.create(target), index, given),
+      () => target.shift.call([primitive]),
       () => [target.indexOf(given), target.includes(given), Object.keys(target)],
     ];
   }
@@ -77,6 +80,8 @@ function actionsOn(target: object, given: unknown, { at, text, primitive }: Step
     () => delete record[known],
     () => delete record[known] && define(known),
     () => ({ ...record }),
+    () => Reflect.set(Object.create(record), known, given),
+    () => Object.hasOwn(record, known) && Object.defineProperty(record, known, at % 2 ? { value: given } : {}),
   ];
 }
 
@@ -96,13 +101,17 @@ function run(state: object, steps: Step[]): string[] {
 }
 
 test('a store behaves like native objects within a command, and like a restored one between commands', () => {
-  const commands = fc.array(fc.record({ steps: fc.array(step, { maxLength: 10 }), fails: fc.boolean() }), {
-    maxLength: 6,
-  });
+  const commands = fc.array(
+    fc.record({ steps: fc.array(step, { maxLength: 10 }), fails: fc.boolean(), restarts: fc.boolean() }),
+    {
+      maxLength: 6,
+    },
+  );
   const property = fc.property(container, commands, (initial, all) => {
     let model = treeOf(initial);
-    const store = new Store(initial);
-    for (const { steps, fails } of all) {
+    let store = new Store(initial);
+    for (const { steps, fails, restarts } of all) {
+      if (restarts) store = Store.restore(store.snapshot());
       const changed = treeOf(model);
       const expected = run(changed, steps);
       const failure = new Error('the command fails');
@@ -110,6 +119,8 @@ test('a store behaves like native objects within a command, and like a restored 
         store.transact((state) => {
           assert.deepEqual(run(state, steps), expected);
           assert.deepEqual(encodeValue(state), encodeValue(changed));
+          assert.equal(describe(decodeValue(encodeValue(state))), describe(changed));
+          assert.equal(describe(nativeCopy(state)), describe(changed));
           if (fails) throw failure;
         });
       } catch (error) {

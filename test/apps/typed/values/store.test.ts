@@ -36,6 +36,7 @@ test('what is not plain data is refused by the statement that puts it in, and by
     [Promise.resolve(), ' is an instance of Promise'],
     [new Float32Array(1), ' is an instance of Float32Array'],
     [new (class Queue extends Array {})(), ' is an instance of Queue'],
+    [Object.create({ a: 1 }), ' is an object with a prototype of its own'],
     [Object.create(Map.prototype), ' is an instance of Map'],
     [Object.defineProperty({}, 'a b', { get: () => 1, enumerable: true }), '["a b"] is a getter'],
     [{ [Symbol('s')]: 1 }, '[Symbol(s)] is a property whose key is a symbol'],
@@ -136,6 +137,16 @@ test('drafts of one store are copied into another', () => {
   for (const store of [made, changed]) store.transact((state) => state.list.push(3));
   assert.equal(made.digest(), changed.digest());
   assertUnchanged(source);
+});
+
+test('a proxy around a draft is stored as what it shows', () => {
+  const store = new Store({ price: { cents: 1 } });
+  store.transact((state) => {
+    state.price = new Proxy(state.price, {
+      getOwnPropertyDescriptor: (price, key) => ({ ...Object.getOwnPropertyDescriptor(price, key), value: 2 }),
+    });
+  });
+  assert.deepEqual(store.copy(), { price: { cents: 2 } });
 });
 
 test('drafts print and serialize like the real thing, and native code does not take them for empty', () => {
