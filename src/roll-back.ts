@@ -1,10 +1,7 @@
 /** Where an operator's change of code meets the states that a typed state machine keeps from before its migrations. */
 
-import { answerOf, ask } from './apps/typed/client/outcomes.ts';
-import { TYPED_QUERY } from './apps/typed/format/calls.ts';
-import { encodeConsent, type RollbackAnswer, type RollbackReport } from './apps/typed/format/rollback.ts';
-import { decodeValue } from './apps/typed/values/index.ts';
-import { ScriptoriumError } from './base/errors.ts';
+import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
+import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 import { checkArgument, integer, optionsCheck, required, rule } from './base/options.ts';
 import type { MachineCode } from './core/types.ts';
 import { ADDRESSES } from './net/rpc/option-rules.ts';
@@ -37,7 +34,8 @@ const checkOptions = optionsCheck<RollbackOptions>({
   module: rule('a URL', (value) => value instanceof URL),
 });
 const PLAN = rule('what planRollback has resolved with', (plan) => Array.isArray(Object(plan).groups));
-const QUERY = Uint8Array.of(TYPED_QUERY.rollback);
+/** The root of the package loads no application unasked. */
+const typed = () => import('./apps/typed/client/rollback.ts');
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
 
@@ -72,20 +70,23 @@ export async function planFor(
   module?: URL,
 ): Promise<{ readonly plan: RollbackReport; readonly isDone: boolean }> {
   const now = await askLeader(contacts);
-  if (now.last?.to === version) return { plan: decoded(now.last), isDone: true };
+  if (now.last?.to === version) return { plan: now.last, isDone: true };
   const code = await oldCode(now, version, module);
-  const { after, refusal } = await previewAt((await findLeader(contacts)).address, contacts, code, QUERY);
-  const plan = after && (answerOf('rollback', after) as RollbackAnswer).last;
-  if (plan?.to === version) return { plan: decoded(plan), isDone: false };
+  const { KEPT_QUERY, keptIn } = await typed();
+  const { address } = await findLeader(contacts);
+  const { after, refusal } = await previewAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
+  const plan = after && keptIn(after).last;
+  if (plan?.to === version) return { plan, isDone: false };
   throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
 }
 
 export async function carryOut(contacts: Contacts, plan: RollbackReport, module?: URL): Promise<RollbackReport> {
   const now = await askLeader(contacts);
-  if (now.last?.to === plan.to) return decoded(now.last);
-  await swapCodeIf(contacts, await oldCode(now, plan.to, module), encodeConsent(plan));
+  if (now.last?.to === plan.to) return now.last;
+  const consent = (await typed()).encodeConsent(plan);
+  await swapCodeIf(contacts, await oldCode(now, plan.to, module), consent).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
-  if (last?.to === plan.to) return decoded(last);
+  if (last?.to === plan.to) return last;
   const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;
   throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
 }
@@ -103,17 +104,20 @@ async function withContacts<T>(options: RollbackOptions, use: (contacts: Contact
   }
 }
 
-async function askLeader(contacts: Contacts): Promise<RollbackAnswer> {
+async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
+  const { KEPT_QUERY, keptIn, readFailure } = await typed();
   const { address, status } = await findLeader(contacts);
   await using client = await Client.connect({
     workers: [address],
     clusterId: status.clusterId,
     tls: contacts.security,
   });
-  return (await ask(client, 'rollback', QUERY, { deadlineMillis: DEADLINE_MILLIS })) as RollbackAnswer;
+  return await client
+    .read(KEPT_QUERY, { deadlineMillis: DEADLINE_MILLIS })
+    .then(keptIn, (error) => Promise.reject(readFailure(error)));
 }
 
-async function oldCode({ version, kept }: RollbackAnswer, to: number, module?: URL): Promise<MachineCode> {
+async function oldCode({ version, kept }: RollbackAnswer<unknown>, to: number, module?: URL): Promise<MachineCode> {
   const state = kept.find((one) => one.version === to);
   if (state === undefined) {
     const others = kept.map((one) => one.version).join(' or ');
@@ -125,10 +129,14 @@ async function oldCode({ version, kept }: RollbackAnswer, to: number, module?: U
   return state.code;
 }
 
-const decoded = (report: RollbackReport<Uint8Array>): RollbackReport => ({
-  ...report,
-  calls: report.calls.map((call) => ({ ...call, input: decodeValue(call.input) })),
-});
+/** The old module has the name of the new one, so the worker's own remedy, to put it beside that, is not enough. */
+function explainMissing(cause: unknown): never {
+  if (!isScriptoriumError(cause) || cause.code !== 'CODE_MISSING') throw cause;
+  const remedy =
+    "put the old module beside each worker's own, under another name, and give that as --machine or `module`";
+  const message = `the old code cannot be loaded: ${remedy} (${cause.message})`;
+  throw new ScriptoriumError('CODE_MISSING', message, { outcome: cause.outcome, cause });
+}
 
 const refused = (message: string): ScriptoriumError =>
   new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });

@@ -41,6 +41,8 @@ export interface MachineRuntime {
   claims(text: string): boolean;
   /** Returns the text with whatever else its hash must cover. */
   seal(text: string): string;
+  /** What the earlier versions that it still runs would have made of a text that it has sealed. */
+  earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */

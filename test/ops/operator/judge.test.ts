@@ -5,6 +5,7 @@ import { describe, test } from 'node:test';
 import { logsStatus } from '../../../src/apps/logs/server/status.ts';
 import { ACCEPTED_DIFFERENCE, differenceFinding } from '../../../src/apps/redis/status.ts';
 import { ENDING_HTTP_CERTIFICATE, FAILED_REQUEST } from '../../../src/apps/streams/http/port.ts';
+import { rollbackStatus } from '../../../src/apps/typed/rollback/service.ts';
 import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
 import { FAILED_SERVICE, SERVER_TROUBLES } from '../../../src/base/troubles/kinds.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
@@ -181,6 +182,7 @@ const consuming = (more: object): Planted => ({
 const SOUND_SERVICES = {
   logs: logsStatus(LOGS),
   timers: timersStatus(TIMERS),
+  rollback: rollbackStatus([]),
   archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
 };
 /** What is reported to a server's list, and needs no rule. */
@@ -499,6 +501,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'failed-timers',
     'the cluster',
     /2 timers/,
+  ],
+  [
+    'calls that a rollback would lose',
+    { w1: running(rollbackStatus([{ version: 1, code: null, untilMillis: 0, bytes: 9, recorded: 1, unrecorded: 1 }])) },
+    'lossy-rollback',
+    'the cluster',
+    /version 1/,
   ],
   ['a stopped group', consuming({ trimmed: 1 }), 'stopped-group', 'the cluster', /1 consumer group$/],
   ['refused dead letters', consuming({ refused: 1 }), 'refused-dead-letters', 'the cluster', /1 consumer group$/],

@@ -63,11 +63,12 @@ async function demandArchived({ world, cluster }: Scene): Promise<void> {
   demand(await world.until(60_000, isLevel), 'archive-stalls', () => JSON.stringify(archiveFigures(leaderOf(cluster))));
 }
 
-/** Waits until the archive has everything. Then a cluster that is restored to this point takes over the addresses. */
-async function restoreTo(scene: Scene, user: User, { clusterId, index }: RestorePoint, hold = false): Promise<User> {
-  const { world, cluster } = scene;
-  await demandArchived(scene);
-  user.process.kill();
+/** A cluster that is restored to this point takes over the addresses. */
+export async function restoreCluster(
+  { world, cluster }: Scene,
+  { clusterId, index }: RestorePoint,
+  hold = false,
+): Promise<void> {
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
   const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
@@ -79,6 +80,13 @@ async function restoreTo(scene: Scene, user: User, { clusterId, index }: Restore
   );
   cluster.file = restored.cluster;
   cluster.startAll();
+}
+
+/** Waits until the archive has everything, before and after. */
+async function restoreTo(scene: Scene, user: User, point: RestorePoint, hold = false): Promise<User> {
+  await demandArchived(scene);
+  user.process.kill();
+  await restoreCluster(scene, point, hold);
   const next = await startUser(scene);
   await demandArchived(scene);
   return next;

@@ -9,6 +9,7 @@ import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import { ROLLBACK_MUTANTS } from './rollback-scenario.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { TIMER_MUTANTS } from './timer-scenarios.ts';
+import { TYPED_DEPLOY_MUTANTS } from './typed-deploy-scenario.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 
 export interface SystemMutant {
@@ -34,6 +35,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...EPOCH_MUTANTS,
   ...TIMER_MUTANTS,
   ...ROLLBACK_MUTANTS,
+  ...TYPED_DEPLOY_MUTANTS,
   ...RESTART_MUTANTS,
   ...CLOCK_MUTANTS,
   {

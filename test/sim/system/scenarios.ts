@@ -46,6 +46,7 @@ import {
   writeWithinBounds,
 } from './stage.ts';
 import { failingTimers } from './timer-scenarios.ts';
+import { typedDeploys } from './typed-deploy-scenario.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
@@ -500,6 +501,7 @@ export const SCENARIOS = {
   heldRestore,
   failingTimers,
   rollback,
+  typedDeploys,
   members,
   zoneLoss,
   spares,

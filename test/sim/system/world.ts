@@ -38,6 +38,8 @@ export class World {
   readonly clockErrors = new Map<string, number>();
   /** The version of Node.js with which the process of a name is started from now on, if it is not 20. */
   readonly nodeMajors = new Map<string, number>();
+  /** Processes that are started from now on have a typed runtime whose version is higher by this. */
+  runtimesAhead = 0;
   #ticks: (() => void)[] = [];
   #end: (failure: unknown) => void = () => {};
 

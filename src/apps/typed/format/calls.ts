@@ -4,12 +4,12 @@
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query: the same, with one call and no key.
- *   describe, fit, timerProbes: nothing.
+ *   describe, fit, timerProbes, outline: nothing. checkOutline: the value that `outline` has answered.
  *   state, probe: bytes of the value format; see state.ts and probes.ts.
  *   Those of timers, and their answers, are in timers/format.ts.
  *   expire, rollback: nothing. consent: a `Consent` in the value format; it throws unless a rollback keeps to it.
  *
- * The answer has an outcome for each call, or else one (`fit`: none): a `u8 status` and a value.
+ * The answer has an outcome for each call, or else one (none for those that only throw): a `u8 status` and a value.
  */
 import { ByteReader, putU32, ScriptoriumError } from '../../../service.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
@@ -27,6 +27,8 @@ export const TYPED_QUERY = {
   state: 220,
   probe: 221,
   timerProbes: 222,
+  outline: 223,
+  checkOutline: 224,
   rollback: 230,
   consent: 231,
 } as const;

@@ -61,11 +61,11 @@ export interface RollbackFigures {
 }
 
 /** The answer to the query `rollback`. */
-export interface RollbackAnswer {
+export interface RollbackAnswer<Input = Uint8Array> {
   readonly version: number;
   readonly kept: readonly KeptFigures[];
-  /** The rollback that has led to this version. Its inputs are in the value format. */
-  readonly last: RollbackReport<Uint8Array> | null;
+  /** The rollback that has led to this version. Its inputs travel in the value format. */
+  readonly last: RollbackReport<Input> | null;
 }
 
 /** The value of the query `consent`: the part of a plan that a rollback must keep to. */

@@ -147,6 +147,13 @@ export class KeptStates {
     else newest?.count(run.name);
   }
 
+  /** A copy of the state from before the last migration; null if it is not kept, or is larger. */
+  newest(maxBytes: number): Versioned | null {
+    const state = this.#states.at(-1);
+    if (state === undefined || state.pieceBytes > maxBytes) return null;
+    return { store: Store.restore(state.pieces), version: state.version, fields: state.fields };
+  }
+
   /** Removes the state of this version, and all newer ones. Null if it is not kept. */
   take(version: number): Past | null {
     const position = this.#states.findIndex((state) => state.version === version);

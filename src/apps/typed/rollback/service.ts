@@ -1,5 +1,5 @@
 /** Shows which states are kept from before migrations, and brings the time into the log when one has had its own. */
-import { formatBytes, formatCounted, type Service, type WorkerContext } from '../../../service.ts';
+import { formatBytes, formatCounted, type Service, type ServiceStatus, type WorkerContext } from '../../../service.ts';
 import { TYPED_COMMAND } from '../format/calls.ts';
 import type { KeptFigures, RollbackFigures } from '../format/rollback.ts';
 
@@ -15,7 +15,33 @@ export function rollbackService(worker: WorkerContext): Service {
     async wake() {
       await worker.client.propose(EXPIRE, { evenIfFull: true });
     },
-    status: () => (kept.length === 0 ? undefined : { figures: { kept }, lines: kept.map(describe) }),
+    status: () => (kept.length === 0 ? undefined : rollbackStatus(kept, worker.isLeader())),
+  };
+}
+
+/** All workers keep the same, so only the one that `leads` reports a loss. */
+export function rollbackStatus(kept: readonly KeptFigures[], leads = true): ServiceStatus {
+  // The way back to a state leads through the calls of all later ones.
+  const ways = kept.map((state, position) => {
+    const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);
+    return { ...state, recorded: sum('recorded'), unrecorded: sum('unrecorded') };
+  });
+  const lossy = leads ? ways.findLast(({ unrecorded }) => unrecorded > 0) : undefined;
+  return {
+    figures: { kept },
+    lines: ways.map(describe),
+    findings: [
+      {
+        code: 'lossy-rollback',
+        severity: 'warning',
+        scope: 'cluster',
+        what: lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`,
+        detail: lossy && describe(lossy),
+        costs: 'a rollback would lose the later ones',
+        remedy:
+          'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
+      },
+    ],
   };
 }
 

@@ -21,6 +21,7 @@ export const RUNTIME_VERSION = 4;
 export const OLDEST_RUNTIME_VERSION = 4;
 
 const MARK = /^\/\/ typed runtime (\d+)/;
+const markOf = (version: number): string => `// typed runtime ${version}\n`;
 
 let loaded = RUNTIME_VERSION;
 
@@ -39,7 +40,12 @@ export function checkRuntime(version: number, what: string): void {
 /** What a worker needs to bundle, load and deploy a typed state machine. It finds this by itself; programs have no use for it. */
 export const MACHINE_RUNTIME: MachineRuntime = {
   claims: (text) => text.includes('defineMachine'),
-  seal: (text) => `${text}// typed runtime ${RUNTIME_VERSION}\n`,
+  seal: (text) => text + markOf(RUNTIME_VERSION),
+  earlierSeals: (sealed) =>
+    Array.from(
+      { length: RUNTIME_VERSION - OLDEST_RUNTIME_VERSION },
+      (_, at) => sealed.slice(0, -markOf(RUNTIME_VERSION).length) + markOf(OLDEST_RUNTIME_VERSION + at),
+    ),
   async load(text, evaluate) {
     const version = Number(MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1]);
     checkRuntime(version, 'it was bundled for');

@@ -17,6 +17,7 @@ import {
   decodeCalls,
   encodeOutcomes,
   FIRST_TYPED_KIND,
+  OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
   withoutMessages,
@@ -30,6 +31,8 @@ import { decodeValue } from '../values/index.ts';
 import { guardAmbient, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { checkConsent, checkNothingUndone, describeKept } from './go-back.ts';
+import { outcomeOf } from './outcomes.ts';
+import { checkOutline, type Outline, outlineOf } from './outline.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
@@ -154,6 +157,11 @@ export class TypedMachine implements StateMachine {
         return [answerProbe(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Probe)];
       case TYPED_QUERY.timerProbes:
         return [timerProbes(this.#parts)];
+      case TYPED_QUERY.outline:
+        return [outcomeOf(OUTCOME.returned, outlineOf(this.#definition, this.#parts))];
+      case TYPED_QUERY.checkOutline:
+        checkOutline(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Outline);
+        return [];
       case TYPED_QUERY.state:
         return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];
       case TYPED_QUERY.describe:

@@ -89,6 +89,15 @@ function migrate(old: Inherited, { version, migrations }: CheckedDefinition, def
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
 }
 
+/** What the migrations of this code would make of a state; null if one is missing or fails. */
+export function migratedAgain(old: Inherited, definition: CheckedDefinition): Store | null {
+  try {
+    return migrate(old, definition, {}).store;
+  } catch {
+    return null;
+  }
+}
+
 /** Libraries look for these on any object. */
 const FEATURES = ['toJSON', 'length', 'then'];
 

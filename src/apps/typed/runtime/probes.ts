@@ -8,7 +8,7 @@ import { decodeValue } from '../values/index.ts';
 import { within } from './ambient.ts';
 import { Census } from './census.ts';
 import { Commands, timerHandler } from './commands.ts';
-import { outcomeOf, returned } from './outcomes.ts';
+import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import { answerQuery } from './queries.ts';
 
@@ -24,7 +24,7 @@ export function timerProbes({ timers }: Parts): CallOutcome {
   return outcomeOf(OUTCOME.returned, probes);
 }
 
-/** A result with NaN counts as a failure: it is what arithmetic on a missing field gives in place of an error. */
+/** NaN in the result or the state counts as a failure: it is what arithmetic on a missing field gives in place of an error. */
 export function answerProbe(definition: CheckedDefinition, parts: Parts, probe: Probe): CallOutcome {
   const { of, name, input } = probe;
   const outcome =
@@ -37,20 +37,24 @@ export function answerProbe(definition: CheckedDefinition, parts: Parts, probe: 
     : outcomeOf(OUTCOME.failed, `${name}: ${invalid}`);
 }
 
-/** A command that refuses changes nothing, so the handler runs within one that does. */
+/** A command that refuses changes nothing, so the transaction ends with a refusal. */
 function runAndUndo(definition: CheckedDefinition, parts: Parts, { of, name, input, nowMillis }: Probe): CallOutcome {
   const handler = of === 'timer' ? timerHandler(definition, name) : definition.commands[name];
   if (handler === undefined) return outcomeOf(OUTCOME.unknown, name);
   let outcome: CallOutcome | undefined;
   const run: Handler['run'] = (...given) => {
     const result = handler.run(...given);
-    outcome = returned(of === 'timer' ? undefined : result, Number.POSITIVE_INFINITY);
+    return of === 'timer' && !(result instanceof Promise) ? undefined : result;
+  };
+  const transact = (change: (state: unknown) => CallOutcome): never => {
+    outcome = parts.store.rehearse(change);
     throw new Refusal('PROBED');
   };
+  const rehearsing: Parts = Object.create(parts, { store: { value: { transact } } });
   const commands = Object.assign(Object.create(null), definition.commands, { [name]: { ...handler, run } });
   const entry = new Entry(0, 0, nowMillis);
   const [ended] = within(entry, () =>
-    new Commands({ ...definition, commands }, parts).call([{ name, key: '', input }], entry),
+    new Commands({ ...definition, commands }, rehearsing).call([{ name, key: '', input }], entry),
   );
   return outcome ?? (ended as CallOutcome);
 }

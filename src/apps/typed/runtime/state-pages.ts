@@ -8,8 +8,8 @@ import { unwrap } from '../values/walk.ts';
 import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
-/** A character or byte weighs 1, and any value this much more. */
-const VALUE_WEIGHT = 16;
+/** A character or byte weighs 1, and any value this much more. So an entry also ends before the depth that an answer may have. */
+const VALUE_WEIGHT = 20;
 const ENTRY_WEIGHT = 4096;
 const PAGE_WEIGHT = 512 * 1024;
 const TEXT_PAGE_LENGTH = 65_536;
@@ -85,6 +85,7 @@ class PageWriter {
   #copy(node: unknown, maxWeight: number): unknown {
     const value = node instanceof Leaf ? node.value : node;
     this.#weight += VALUE_WEIGHT + (isText(value) ? Math.min(value.length, ENTRY_WEIGHT) : 0);
+    if (typeof value === 'bigint') this.#weight += value.toString(16).length;
     if (isText(value) && value.length > ENTRY_WEIGHT) {
       const start = typeof value === 'string' ? value.slice(0, ENTRY_WEIGHT) : '';
       return start + this.#more(value.length - start.length);

@@ -22,9 +22,11 @@ const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
-/** A probe runs a command's handler, which on the state that serves only the log may do. */
-const isForTrials = (query: Uint8Array): boolean =>
-  query[0] === TYPED_QUERY.probe || query[0] === TYPED_QUERY.timerProbes;
+/** These run commands, migrations or the schemas of all timers, which on the state that serves only the log may do. */
+const TRIAL_QUERIES: ReadonlySet<unknown> = new Set(
+  (['fit', 'probe', 'timerProbes', 'outline', 'checkOutline'] as const).map((name) => TYPED_QUERY[name]),
+);
+const isForTrials = (query: Uint8Array): boolean => TRIAL_QUERIES.has(query[0]);
 const onlyForTrials = (): Error => new ScriptoriumError('BAD_OPTION', 'only the trial of a deploy asks this query');
 
 /** Answers watched queries. Its report says whether the state may have changed. */

@@ -15,6 +15,13 @@ function asRoot(state: unknown, transaction?: Transaction): Stored {
   }
 }
 
+class Rehearsal extends Transaction {
+  override settle(value: unknown, depth: number): Stored {
+    if (Number.isNaN(value)) throw new UnstorableValue('becomes NaN');
+    return super.settle(value, depth);
+  }
+}
+
 /**
  * Plain data with transactions, a digest and snapshots. Between transactions it is a tree that shares nothing with
  * anybody, so it cannot be told from a store that was restored from its snapshot.
@@ -53,6 +60,19 @@ export class Store<State = unknown> {
     } finally {
       this.#busy = false;
       transaction.end(committed);
+    }
+  }
+
+  /** Like `transact`, but keeps nothing, and also throws if `change` stores NaN. */
+  rehearse<Result>(change: (state: State) => Result): Result {
+    this.#refuseIfBusy();
+    const transaction = new Rehearsal(true);
+    try {
+      const result = change(transaction.lend(this.#root) as State);
+      asRoot(() => transaction.settle(this.#root, 0));
+      return result;
+    } finally {
+      transaction.end(false);
     }
   }
 

@@ -3,7 +3,17 @@ import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode, Swap } from '../../../core/types.ts';
 import { bundleModule } from '../bundle.ts';
-import { type Bundle, describeCode, hashOfVersion, isSameCode, type Program, plainName, versionOf } from '../code.ts';
+import {
+  type Bundle,
+  describeCode,
+  hashOf,
+  hashOfVersion,
+  isSameCode,
+  type Program,
+  plainName,
+  runtimeOf,
+  versionOf,
+} from '../code.ts';
 
 /** Besides the worker's own. Others can be fetched again. */
 const KEPT_BUNDLES = 8;
@@ -35,9 +45,11 @@ export class CodeLibrary {
   /** The orders to replay that a thread of this worker has come to. */
   readonly standIns: StandIn[] = [];
   readonly #program: Program;
+  readonly #earlierHashes: readonly string[];
   readonly #others = new Map<string, Bundle>();
 
-  private constructor(own: MachineCode, home: URL, program: Program) {
+  private constructor(own: MachineCode, home: URL, program: Program, earlierHashes: readonly string[] = []) {
+    this.#earlierHashes = earlierHashes;
     this.own = own;
     this.home = home;
     this.#program = program;
@@ -52,7 +64,13 @@ export class CodeLibrary {
     if (version !== undefined)
       return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
     const bundle = given ?? (await bundleModule(module, onPath));
-    return new CodeLibrary({ file, hash: bundle.hash }, module, bundle);
+    const earlier = (await runtimeOf(bundle))?.earlierSeals(bundle.text);
+    return new CodeLibrary({ file, hash: bundle.hash }, module, bundle, earlier?.map(hashOf));
+  }
+
+  /** Whether `code` is the worker's own, or the same source for an earlier version of its runtime. */
+  isOwnSource(code: MachineCode): boolean {
+    return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);
   }
 
   /** Rejects with CODE_MISSING if neither this worker nor the scribes have a bundle that can be trusted. */

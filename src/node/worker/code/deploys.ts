@@ -8,7 +8,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
 import { periodicJob } from '../../../base/troubles/periodic-job.ts';
-import type { Index, MachineCode } from '../../../core/types.ts';
+import type { MachineCode, Swap } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
@@ -18,7 +18,15 @@ import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
-import { previewCode, proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
+import {
+  type HoldWrites,
+  previewCode,
+  proveOldCode,
+  trialQueryOf,
+  tryCode,
+  tryOnLastState,
+  withReplay,
+} from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -47,8 +55,8 @@ export class Deploys {
   /** For which of these a trial has shown that the running code passes on its whole state. */
   #proven: string | null = null;
   readonly #unwatch: (() => void) | undefined;
-  /** True while other code is tried on the last entries. */
-  holdsWrites = false;
+  /** A count, since one order must not end the hold of another. */
+  #holds = 0;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker, snapshots: Snapshots, services: Pick<Services, 'indispensable'>) {
@@ -66,6 +74,11 @@ export class Deploys {
   stop(): void {
     this.#polls.stop();
     this.#unwatch?.();
+  }
+
+  /** True while other code is tried on the last entries. */
+  get holdsWrites(): boolean {
+    return this.#holds > 0;
   }
 
   get status(): WorkerStatus['deploy'] {
@@ -112,9 +125,11 @@ export class Deploys {
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
     if (logged === null || versionOf(logged) !== null) return null;
-    const { own } = this.#thread.library;
+    const { library } = this.#thread;
+    const { own } = library;
     if (isSameCode(own, logged)) return logged.overrides !== undefined && own.file === logged.file ? own : null;
-    return logged.overrides?.some((one) => isSameCode(one, own)) === true ? null : own;
+    const isOverridden = logged.overrides?.some((one) => library.isOwnSource(one)) === true;
+    return isOverridden && !library.isOwnSource(logged) ? null : own;
   }
 
   /** Whether this worker leads, and has applied all that it took over from earlier leaders. */
@@ -180,33 +195,33 @@ export class Deploys {
 
   /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
   async #replay(to: MachineCode): Promise<void> {
-    const { driver, adminCommands, host } = this.#worker;
+    const { driver, host } = this.#worker;
     if (!this.#isInCharge) throw driver.notLeader();
     const from = { file: host.code.file, hash: host.code.hash };
     await withReplay(this.#worker, this.#snapshots, { from, to }, this.#services.indispensable, async (compare) => {
       await this.#store(to);
-      try {
-        await this.#holdWrites(compare);
-        await adminCommands.swap({ from, to, replays: true });
-      } finally {
-        this.#releaseWrites();
-      }
+      await this.#orderAfter((holdWrites) => holdWrites(compare), { from, to, replays: true });
     });
   }
 
-  /** Resolves when `follow` has reached the end of the log, which then stays there until `releaseWrites`. */
-  async #holdWrites(follow: () => Promise<Index>): Promise<void> {
-    const { driver } = this.#worker;
-    this.holdsWrites = true;
-    // Batches were on their way when the hold began.
-    for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
-      if (!this.#isInCharge) throw driver.notLeader();
-  }
-
-  #releaseWrites(): void {
-    if (!this.holdsWrites) return;
-    this.holdsWrites = false;
-    this.#worker.driver.step({ kind: 'tick' });
+  /** Appends `swap` if `check` resolves. From its call of `holdWrites` on, no command comes in between. */
+  async #orderAfter(check: (holdWrites: HoldWrites) => Promise<void>, swap: Swap): Promise<void> {
+    const { driver, adminCommands } = this.#worker;
+    let heldTerm: number | undefined;
+    try {
+      await check(async (follow) => {
+        this.#holds++;
+        heldTerm = driver.core.term;
+        // Batches were on their way when the hold began.
+        for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
+          if (!this.#isInCharge) throw driver.notLeader();
+      });
+      // The hold does not bind another worker that has led meanwhile.
+      if (heldTerm !== undefined && heldTerm !== driver.core.term) throw driver.notLeader();
+      await adminCommands.swap(swap);
+    } finally {
+      if (heldTerm !== undefined && --this.#holds === 0) driver.step({ kind: 'tick' });
+    }
   }
 
   async #nameMachine(): Promise<void> {
@@ -224,7 +239,8 @@ export class Deploys {
     const { host } = this.#worker;
     if (isSameCode(host.code, to)) return await this.#order(to);
     await this.#try(to);
-    if (!(await this.#allWant(to))) return;
+    // During the trial, an operator may have swapped in other code.
+    if (!(await this.#allWant(to)) || this.#wanted === null) return;
     await this.#order(to);
     // Workers that start from this snapshot do not need the old code. If it fails, `status` says so.
     this.#snapshots.order(0).catch(() => {});
@@ -232,19 +248,15 @@ export class Deploys {
 
   /** `condition`: an operator's query, in place of that by which the code tells whether it fits the state. */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
-    const { host, adminCommands } = this.#worker;
+    const { host } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
-    try {
-      // A migration may throw on what was written since the trial, and the order would then be a poison entry.
-      const query = isSameCode(from, to) ? undefined : (condition ?? (await trialQueryOf(this.#thread, to)));
+    // A migration may throw on what was written since the trial, and the order would then be a poison entry.
+    const query = condition ?? (isSameCode(from, to) ? undefined : await trialQueryOf(this.#thread, to));
+    const check = async (holdWrites: HoldWrites): Promise<void> => {
       if (query !== undefined)
-        await tryOnLastState(this.#worker, this.#snapshots, to, query, (follow) => this.#holdWrites(follow)).catch(
-          notOrdered,
-        );
-      await adminCommands.swap({ from, to });
-    } finally {
-      this.#releaseWrites();
-    }
+        await tryOnLastState(this.#worker, this.#snapshots, to, query, holdWrites).catch(notOrdered);
+    };
+    await this.#orderAfter(check, { from, to });
     if (isSameCode(host.code, to)) return;
     const message = `another order came first; the state machine is ${host.code.file} now`;
     throw new ScriptoriumError('CHANGE_REFUSED', message);

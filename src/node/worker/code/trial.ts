@@ -107,16 +107,19 @@ async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Arra
   throw failed(answer?.message ?? 'a query has no answer');
 }
 
+/** Resolves when `follow` has reached the end of the log, which then stays there. */
+export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
+
 /**
  * Rejects unless `to` takes over the state after the last entry of the log, and answers `query`. `holdWrites` is called as
- * late as can be, and must see that the log ends there.
+ * late as can be.
  */
 export function tryOnLastState(
   worker: RunningWorker,
   snapshots: Snapshots,
   to: MachineCode,
   query: Uint8Array,
-  holdWrites: (follow: () => Promise<Index>) => Promise<void>,
+  holdWrites: HoldWrites,
 ): Promise<void> {
   return snapshots.withCopy(async (copy) => {
     const follow = async (): Promise<Index> => (await followLive(worker, copy)).index;

@@ -1,17 +1,20 @@
 /** `scriptorium rollback` and its calls, on a cluster with TLS. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { pause } from '../../../../src/base/clock.ts';
 import { planRollback, rollBack, writeClusterFile } from '../../../../src/index.ts';
 import { type MachineType, machineClient } from '../../../../src/machine.ts';
+import { connectTo } from '../../../../src/net/rpc/status-queries.ts';
+import { openSecurity } from '../../../../src/net/security.ts';
+import { CodeLibrary } from '../../../../src/node/machine/programs/library.ts';
 import { scriptorium } from '../../../../src/tools/cluster/command.ts';
+import { encodeRequest } from '../../../../src/wire/client-protocol.ts';
 import { writeTree } from '../../../harness/temporary.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 
-function release(version: number): URL {
-  const source = `import { defineMachine } from 'scriptorium/machine';
+const sourceOf = (version: number): string => `import { defineMachine } from 'scriptorium/machine';
     export default defineMachine({
       name: 'till', version: ${version}, state: () => ({ cents: 0 }),
       ${version === 1 ? '' : 'migrations: { 2: (old) => ({ cents: old.cents / 100 }) },'}
@@ -21,25 +24,31 @@ function release(version: number): URL {
       }),
       queries: (query) => ({ cents: query((state) => state.cents) }),
     });`;
-  return pathToFileURL(join(writeTree({ 'till.mjs': source }), 'till.mjs'));
-}
 
 test('`rollback` names its losses first, takes the old code from the scribes, and goes back once', async (context) => {
   const cluster = await startCluster(context, { hasTls: true });
-  await machineClient<MachineType>(await cluster.start(0, release(1))).commands.pay!(undefined, LONG);
-  const worker = await cluster.start(0, release(2));
+  const module = pathToFileURL(join(writeTree({ 'till.mjs': sourceOf(1) }), 'till.mjs'));
+  const first = await cluster.start(0, module);
+  await machineClient<MachineType>(first).commands.pay!(undefined, LONG);
+  const as = async (role: 'admin' | 'client') => ({ workers: [first.address], ...(await cluster.tlsOf(role, 'a')) });
+  const where = await as('admin');
+
+  // The bare order, since a whole deploy starts twice as many threads.
+  writeFileSync(module, sourceOf(2));
+  const { own: code } = await CodeLibrary.open({ module });
+  const { security, release } = await openSecurity(where.tls);
+  context.after(release);
+  const link = await connectTo(first.address, { ...cluster.contacts, security });
+  await link.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code }));
+  link.close();
+  await first.kill();
+  const worker = await cluster.start(0, module);
   const { commands, queries } = machineClient<MachineType>(worker);
   const cents = () => queries.cents!(undefined, LONG);
-  while ((await cents()) !== 5) await pause(20);
   await commands.pay!(undefined, LONG);
   await commands.tip!(undefined, { ...LONG, idempotencyKey: 'key' });
 
-  const as = async (role: 'admin' | 'client') => ({
-    workers: [worker.address],
-    ...(await cluster.tlsOf(role, 'a')),
-  });
-  const where = await as('admin');
-  const plan = await planRollback(1, { ...where, module: release(1) });
+  const plan = { from: 2, to: 1, groups: [], calls: [] };
   await assert.rejects(rollBack(plan, await as('client')), { code: 'FORBIDDEN' });
   await assert.rejects(planRollback(3, where), { code: 'CHANGE_REFUSED', message: /go back to 1/ });
 
@@ -51,8 +60,8 @@ test('`rollback` names its losses first, takes the old code from the scribes, an
   assert.match(refused.stdout, /replayed +1 pay\n +lost +1 tip: the old code lacks it/);
   assert.equal(await cents(), 506);
 
-  const { done, calls } = JSON.parse((await run('--accept-losses', '--json')).stdout);
+  const { done, calls, groups } = JSON.parse((await run('--accept-losses', '--json')).stdout);
   assert.deepEqual([done, calls[0].key], [true, 'key']);
-  assert.deepEqual(await rollBack(plan, where), plan);
+  assert.deepEqual((await rollBack(plan, where)).groups, groups);
   assert.equal(await cents(), 1000);
 });

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
 import { encodeConsent, type RollbackAnswer } from '../../../../src/apps/typed/format/rollback.ts';
 import { KeptStates } from '../../../../src/apps/typed/rollback/kept-states.ts';
+import { rollbackStatus } from '../../../../src/apps/typed/rollback/service.ts';
 import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/index.ts';
 import type { RollbackBounds } from '../../../../src/machine.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
@@ -112,6 +113,9 @@ test('calls beyond the bounds are counted as lost', () => {
   const back = new Running(till(1), second);
   assert.deepEqual(fates(back), ['2 pay replayed', '3 pay lost it came after rollback.maxCalls was reached']);
   assert.equal(cents(back), 502);
+  const third = new Running(till(3, { maxCalls: 1 }), second);
+  for (const cents of [1, 2]) third.call('pay', cents);
+  assert.match(String(rollbackStatus(told(third).kept).lines), /^version 1 .* LOSE 4 calls.*version 2 .* LOSE 1 call /);
 
   const large = migrated({ maxCalls: 100 });
   for (let left = 20; left > 0; left--) large.call('note', { text: '', stripped: new Uint8Array(1_000_000) });

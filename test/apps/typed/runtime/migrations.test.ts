@@ -1,9 +1,10 @@
 /** What new code makes of an old state, and which slips the compiler and the check of the result find. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
+import { TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
+import { outcomesOf, probesFor } from '../../../../src/apps/typed/format/probes.ts';
 import { defineMachine } from '../../../../src/machine.ts';
-import { Running } from './running.ts';
+import { bytesOf, Running } from './running.ts';
 
 type Loose = Record<string, unknown>;
 type Migration = Loose | ((old: Loose) => Loose);
@@ -16,7 +17,10 @@ const machine = (initial: Loose, migrated?: Migration) =>
       version: 2,
       migrations: { 2: (old: Loose) => (typeof migrated === 'function' ? migrated(old) : migrated) },
     }),
-    commands: (command) => ({ forget: command((state) => delete state.fees) }),
+    commands: (command) => ({
+      forget: command((state) => delete state.fees),
+      pay: command((state) => void (state.money as { cents: number }).cents++),
+    }),
     queries: (query) => ({ all: query((all) => all) }),
   });
 
@@ -62,6 +66,47 @@ test('the result of a migration is refused if it has the traces of a slip', () =
   migrateTo((old) => structuredClone(old));
   migrateTo(() => ({ accounts: new Map() }));
   migrateTo(accounts({ balance: 5, closedAt: undefined }));
+});
+
+/** A deploy with its probes, after a call of `pay`. */
+async function probed(old: Running, initial: Loose, migrated?: Migration): Promise<void> {
+  const recent = { commands: [bytesOf(TYPED_COMMAND.calls, 'pay')], queries: [], nowMillis: 0 };
+  const next = deploy(old, initial, migrated);
+  const before = [next.machine.digest?.(), next.query('all')];
+  for (const probe of await probesFor(recent, async (query) => old.machine.read(query)))
+    assert.ifError(outcomesOf(probe, next.machine.read(probe))[0]?.failure);
+  assert.deepEqual([next.machine.digest?.(), next.query('all')], before);
+}
+
+test('a command that would store NaN without a word fails its probe', async () => {
+  const old = new Running(machine({ money: { cents: 5 } }));
+  await probed(old, { money: {} }, { money: { cents: 500 } });
+  await assert.rejects(probed(old, { money: {} }, { money: { cent: 500 } }), /state\.money\.cents becomes NaN/);
+});
+
+test('another shape is refused without a new version', async () => {
+  const first = { count: 0, users: [], limits: { day: 1 }, owner: null };
+  const old = new Running(machine(first));
+  for (const [change, why] of [
+    [{ limits: { day: 1, week: 7 } }, /state\.limits\.week is new.*`version: 2`/],
+    [{ limits: { day: { cents: 1 } } }, /day is a number, and `state\(\)` now has an object/],
+    [{ users: new Set() }, /users is an array/],
+    [{ count: 0n }, /now has a bigint/],
+  ] as const) {
+    await assert.rejects(probed(old, { ...first, ...change }), why);
+    await probed(old, { ...first, ...change }, (state) => ({ ...state, ...change }));
+  }
+  await probed(old, { ...first, count: 1, limits: { week: undefined }, owner: 'ada', fees: { wire: 1 } });
+});
+
+test('a correction of a migration that has run is refused, since it would correct nothing', async () => {
+  const times =
+    (factor: number, more = {}) =>
+    (old: Loose) => ({ cents: factor * Number(old.euros), ...more });
+  const wrong = deploy(new Running(machine({ euros: 5 })), { cents: 0 }, times(10));
+  await assert.rejects(probed(wrong, { cents: 0 }, times(100)), /another state\.cents.*scriptorium rollback 1/);
+  await probed(wrong, { cents: 0, fees: 1 }, times(10, { fees: 1 }));
+  await probed(deploy(wrong, { euros: 0 }), { cents: 0 }, times(100));
 });
 
 test('each migration must return what the next one takes, and the last one the state', () => {

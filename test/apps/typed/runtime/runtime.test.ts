@@ -258,7 +258,10 @@ test('the wording of errors does not decide which calls of an entry run', () => 
   const calls = sizes.map((size) => ({ name: 'run', key: '', input: encodeValue(size) }));
   for (const message of ['short', 'long'.repeat(250)])
     for (const schema of [z.number(), z.number().min(0, message)]) {
-      const run = (_: object, size: number) => (size < 0 ? assert.fail(message) : new Uint8Array(size));
+      const run = (_: object, size: number) => {
+        if (size < 0) throw message;
+        return new Uint8Array(size);
+      };
       const machine = defineMachine({ name: 'm', state: () => ({}), commands: (it) => ({ run: it(schema, run) }) });
       const result = new Running(machine).apply(encodeCalls(TYPED_COMMAND.calls, calls))!;
       const deferred = decodeOutcomes(result, calls.length).filter(({ status }) => status === OUTCOME.deferred);

@@ -24,6 +24,7 @@ const CALLED = {
   'ops/archive/service/end.js': () => import('../../../../src/ops/archive/service/end.ts'),
   'ops/operator/archive/history.js': () => import('../../../../src/ops/operator/archive/history.ts'),
   'ops/operator/archive/verify.js': () => import('../../../../src/ops/operator/archive/verify.ts'),
+  'node/machine/code.js': () => import('../../../../src/node/machine/code.ts'),
   'node/machine/thread.js': () => import('../../../../src/node/machine/thread.ts'),
   'ops/operator/control/snapshots.js': () => import('../../../../src/ops/operator/control/snapshots.ts'),
   'ops/operator/archive/export.js': () => import('../../../../src/ops/operator/archive/export.ts'),
@@ -65,14 +66,23 @@ const GLOBALS = [
   'clearImmediate',
   'simulatedRandom',
   'simulatedNow',
+  'runtimesAhead',
 ] as const;
 
 type Globals = Record<(typeof GLOBALS)[number], unknown>;
 export type Copy = { readonly [Name in keyof Modules]: () => Modules[Name] };
 export type Shipped = (globals: Globals) => Copy;
 
+/** Lets a process stand for a later release of this package. */
+const LATER_RUNTIME: Patch = {
+  file: 'apps/typed/runtime/bundle.js',
+  find: 'const RUNTIME_VERSION = ',
+  replace: 'const RUNTIME_VERSION = runtimesAhead + ',
+};
+
 /** Rejects if a patch does not match exactly once. */
-export async function loadShipped(patches: readonly Patch[] = []): Promise<Shipped> {
+export async function loadShipped(mutation: readonly Patch[] = []): Promise<Shipped> {
+  const patches = [LATER_RUNTIME, ...mutation];
   const unused = new Set(patches);
   const load = (path: string): string => {
     const file = relative(COMPILED, path);

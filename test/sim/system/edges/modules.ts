@@ -20,6 +20,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
   const { world } = owner;
   const randomBytes = (length: number): Buffer =>
     Buffer.from(Array.from({ length }, () => owner.random.integer(0, 256)));
+  const runtimeOf = (text: string) => owner.load('node/machine/code.js').runtimeOf({ text });
   const makers: Readonly<Record<string, () => unknown>> = {
     'simulated:base/addon/binary.js': () => ({
       loadBinary: () => ({
@@ -45,7 +46,8 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:node/machine/bundle.js': () => ({
       async bundleModule(module: URL): Promise<Bundle> {
-        const text = world.files.read(fileURLToPath(module)).toString();
+        const source = world.files.read(fileURLToPath(module)).toString();
+        const text = (await runtimeOf(source))?.seal(`${source}\n`) ?? source;
         return { hash: hashOf(text), text, map: '', packages: [] };
       },
     }),
@@ -53,7 +55,10 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     'simulated:node/machine/programs/load.js': () => ({
       // Built-in state machines come from the thread's copy of the code, which has the mutants.
       loadProgram: async (program: Program) => {
-        if (!('module' in program)) return evaluate(program.text, owner);
+        if (!('module' in program)) {
+          const run = async () => evaluate(program.text, owner);
+          return await ((await runtimeOf(program.text))?.load(program.text, run) ?? run());
+        }
         return program.module === ALARMS.module.href
           ? alarmsIn(owner)
           : owner.load('apps/logs/state/machine.js').default;
@@ -63,6 +68,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/ambient.js': () => ({
       guardAmbient() {},
+      whileLoading: (load: () => unknown) => load(),
       timeless: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,

@@ -18,6 +18,7 @@ export class Process {
   isCutOff = false;
   /** The major version of its Node.js. */
   readonly nodeMajor: number;
+  readonly runtimesAhead: number;
   readonly #copy: Copy;
   readonly #parent: Process | null;
   #isAlive = true;
@@ -31,6 +32,7 @@ export class Process {
     this.name = name;
     this.#parent = parent;
     this.nodeMajor = parent?.nodeMajor ?? world.nodeMajors.get(name) ?? 20;
+    this.runtimesAhead = parent?.runtimesAhead ?? world.runtimesAhead;
     this.random = world.random.fork();
     const timer = (isRepeated: boolean) => {
       return (callback: Callback, millis = 1, ...values: unknown[]) =>
@@ -59,6 +61,7 @@ export class Process {
       clearTimeout: clear,
       clearInterval: clear,
       clearImmediate: clear,
+      runtimesAhead: this.runtimesAhead,
       simulatedRandom: () => this.random.next(),
       simulatedNow: () => world.wallMillis + (world.clockErrors.get(name) ?? 0),
     });

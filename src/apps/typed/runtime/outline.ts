@@ -1,0 +1,96 @@
+/**
+ * Finds edits that need a new `version`, and have none. No migration runs for them, so they would silently miss the live state, and
+ * no earlier state would be kept. In the trial of a deploy, the running code makes an outline of itself, and the new code checks it.
+ */
+import type { CheckedDefinition } from '../format/definition.ts';
+import { Store } from '../values/index.ts';
+import { initialStore, migratedAgain } from './migrations.ts';
+import type { Parts } from './parts.ts';
+
+const MAX_SHAPE_FIELDS = 1000;
+const MAX_SHAPE_DEPTH = 16;
+/** A larger state is not migrated again: that must be far from the bounds of a copy's time and memory. */
+const MAX_KEPT_BYTES = 8 * 1024 * 1024;
+const OBJECT = 'an object';
+
+type Fields = Record<string, unknown>;
+/** The kind of a value, or the shapes of the fields of an object. */
+type Shape = string | null | Map<string, Shape>;
+
+export interface Outline {
+  readonly version: number;
+  /** Of `state()`. */
+  readonly shape: Shape;
+  /** Digests of what the migrations make of the last kept state, by the path of each top-level field. */
+  readonly migrated: Map<string, string>;
+}
+
+export const outlineOf = (definition: CheckedDefinition, parts: Parts): Outline => ({
+  version: definition.version,
+  shape: shapeOf(definition),
+  migrated: migratedDigests(definition, parts),
+});
+
+/** Throws, with the remedy, if this code differs from the `old` one in a way that only a migration could bring to the state. */
+export function checkOutline(definition: CheckedDefinition, parts: Parts, old: Outline): void {
+  const { version } = definition;
+  if (version !== old.version) return;
+  const raise = `add a migration to \`version: ${version + 1}\``;
+  for (const [path, digest] of migratedDigests(definition, parts)) {
+    if ((old.migrated.get(path) ?? digest) === digest) continue;
+    const goBack = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
+    throw new Error(
+      `the migration to version ${version} now gives another ${path}, but it has run already; to run it again, ${goBack}; to keep the state, ${raise}`,
+    );
+  }
+  const shape = shapeOf(definition);
+  const missed = parts.store.view((state) => findMissed(state, old.shape, shape, 'state'));
+  if (missed !== null) throw new Error(`${missed}; ${raise}`);
+}
+
+function findMissed(live: unknown, old: Shape, shape: Shape, path: string): string | null {
+  const [was, is] = [old, shape].map((one) => (one instanceof Map ? OBJECT : one));
+  if (was === null || is === null || kindInWords(live) !== was) return null;
+  if (was !== is) return `${path} is ${was}, and \`state()\` now has ${is} there`;
+  if (!(old instanceof Map && shape instanceof Map)) return null;
+  for (const [field, below] of shape) {
+    if (!old.has(field) && !Object.hasOwn(live as Fields, field))
+      return `${path}.${field} is new, and only top-level fields get their value from \`state()\``;
+    const missed = findMissed((live as Fields)[field], old.get(field) ?? null, below, `${path}.${field}`);
+    if (missed !== null) return missed;
+  }
+  return null;
+}
+
+/** Also for drafts. Null for `null` and `undefined`, which hold the place of anything. */
+function kindInWords(value: unknown): string | null {
+  if (value == null) return null;
+  if (typeof value !== 'object') return `a ${typeof value}`;
+  if (Array.isArray(value)) return 'an array';
+  const type = [Map, Set, Date, Uint8Array].find((one) => value instanceof one);
+  return type === undefined ? OBJECT : `a ${type.name}`;
+}
+
+function shapeOf(definition: CheckedDefinition): Shape {
+  let left = MAX_SHAPE_FIELDS;
+  const visit = (value: unknown, depth: number): Shape => {
+    const kind = kindInWords(value);
+    if (kind !== OBJECT) return kind;
+    const fields = Object.entries(value as Fields).filter(([, below]) => below !== undefined);
+    if (fields.length > left || depth === MAX_SHAPE_DEPTH) return kind;
+    left -= fields.length;
+    return new Map(fields.map(([field, below]) => [field, visit(below, depth + 1)]));
+  };
+  return visit(initialStore(definition).copy(), 0);
+}
+
+/** By field, since a migration that begins with `...state()` also returns those that were added later. */
+function migratedDigests(definition: CheckedDefinition, { kept }: Parts): Map<string, string> {
+  const past = kept.newest(MAX_KEPT_BYTES);
+  const store = past && migratedAgain(past, definition);
+  if (store === null) return new Map();
+  const state = store.copy() as Fields;
+  if (kindInWords(state) !== OBJECT || Object.keys(state).length > MAX_SHAPE_FIELDS)
+    return new Map([['state', store.digest()]]);
+  return new Map(Object.entries(state).map(([field, value]) => [`state.${field}`, new Store([value]).digest()]));
+}
