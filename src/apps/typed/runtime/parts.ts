@@ -88,10 +88,12 @@ export class Parts {
     this.timers.restore(iterator);
     this.logs.restore(rest);
     this.events.declare();
-    const found = { store: Store.restore(rest), version, fields };
-    if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
     const past = version > this.#definition.version ? pastOf(this.#definition, version, this.kept) : null;
-    const adopted = adopt(past ?? found, this.#definition, this.#fields);
+    // The state that is given up is not built: its code may have filled the memory with it.
+    if (past !== null) for (const _ of rest);
+    const found = past ?? { store: Store.restore(rest), version, fields };
+    if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
+    const adopted = adopt(found, this.#definition, this.#fields);
     if (past !== null)
       goBack(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending(), change);
     this.store = adopted.store;

@@ -69,7 +69,7 @@ export class Store<State = unknown> {
     const transaction = new Rehearsal(true);
     try {
       const result = change(transaction.lend(this.#root) as State);
-      asRoot(() => transaction.settle(this.#root, 0));
+      asRoot(this.#root, transaction);
       return result;
     } finally {
       transaction.end(false);

@@ -7,7 +7,7 @@ import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/ty
 import { encodeConsent, type RollbackAnswer } from '../../../../src/apps/typed/format/rollback.ts';
 import { KeptStates } from '../../../../src/apps/typed/rollback/kept-states.ts';
 import { rollbackStatus } from '../../../../src/apps/typed/rollback/service.ts';
-import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/index.ts';
+import { decodeValue, encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
 import type { RollbackBounds } from '../../../../src/machine.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
 import { ROOT } from '../../../harness/root.ts';
@@ -105,6 +105,12 @@ test('each replayed call has a deadline of its own', (context) => {
   const progressed = context.mock.fn();
   till(1)(undefined).restore?.(second.machine.snapshot!(), { from: { file: 'till', hash: '' }, progressed });
   assert.equal(progressed.mock.callCount(), 2);
+});
+
+test('a rollback needs no memory for the state that it gives up', (context) => {
+  const second = migrated();
+  const restore = context.mock.method(Store, 'restore');
+  assert.deepEqual([cents(new Running(till(1), second)), restore.mock.callCount()], [500, 1]);
 });
 
 test('calls beyond the bounds are counted as lost', () => {
