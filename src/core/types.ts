@@ -71,7 +71,7 @@ export type ReplayNote =
   | { readonly kind: 'mark'; readonly nodeMajor: number }
   /** The leader's checkpoint at the mark in the entry `index`. */
   | { readonly kind: 'checkpoint'; readonly index: Index; readonly results: number; readonly digest: string | null }
-  /** The leader stops, and has left a snapshot up to `index` with all that it has answered. */
+  /** Another version of Node.js takes over. The snapshot up to `index` is truer than what that has computed from the log. */
   | { readonly kind: 'snapshot'; readonly index: Index };
 
 /** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */

@@ -36,11 +36,12 @@ test('M08: replay finds where new code answers an old log differently, from a ru
     const same = await replay(COUNTER, '--baseline', COUNTER, '--cluster', cluster.clusterFile);
     assert.equal(same.code, 0, same.stderr);
     const { thrown, firstThrown, firstDifference } = JSON.parse(same.stdout);
-    assert.deepEqual([thrown, firstThrown.index, firstDifference], [1, (indexes[0] as number) + 1, null]);
+    assert.deepEqual([thrown, firstDifference], [1, null]);
+    assert.ok(indexes[0]! < firstThrown.index && firstThrown.index < indexes[2]!); // a checkpoint may lie between
 
     await cluster.process('a').stop();
     const different = await replay(other, '--baseline', COUNTER, '--dir', join(cluster.directory, 'a'));
     assert.equal(different.code, 5, different.stderr);
     const found = JSON.parse(different.stdout).firstDifference;
-    assert.deepEqual([found.index, found.before], [(indexes[0] as number) + 1, 'error: Cannot convert x to a BigInt']);
+    assert.deepEqual([found.index, found.before], [firstThrown.index, 'error: Cannot convert x to a BigInt']);
   }));

@@ -55,6 +55,8 @@ export class Runner {
   #summed = 0;
   /** The last version of Node.js that the log has named; 0 if none. It is part of the state. */
   nodeMajor = 0;
+  /** No later entry is a command, or the mark of a restore. It is part of the state once `nodeMajor` is. */
+  lastCommandIndex = 0;
   /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
   #span: number | null = null;
 
@@ -76,7 +78,7 @@ export class Runner {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
-        this.nodeMajor = batch.nodeMajor ?? this.nodeMajor;
+        if (batch.nodeMajor !== undefined) this.#nameVersion(batch.nodeMajor);
         if (batch.opens !== undefined)
           this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
@@ -96,6 +98,7 @@ export class Runner {
         offset += batch.sectionBytes;
       }
       this.#appliedIndex += batch.count;
+      if (batch.sectionBytes !== null || batch.restored) this.lastCommandIndex = this.#appliedIndex;
       if (batch !== checkpointAfter && batch.nodeMajor === undefined) continue;
       checkpoints ??= [];
       checkpoints.push(this.checkpoint());
@@ -103,6 +106,12 @@ export class Runner {
     this.#crashLocation.end();
     const reports = this.reports();
     return { bytes: this.#results.take(), sectionBytes, checkpoints, thrown: this.#thrown.take(), reports };
+  }
+
+  /** Builds that log no checkpoints have summed otherwise, and some workers may have started from their snapshots. */
+  #nameVersion(nodeMajor: number): void {
+    if (this.nodeMajor === 0) [this.#checksum, this.lastCommandIndex] = [0, this.#appliedIndex];
+    this.nodeMajor = nodeMajor;
   }
 
   reports(): Reports {
@@ -143,9 +152,12 @@ export class Runner {
   *#pieces(): Generator<Uint8Array, void> {
     assert(this.#machine.snapshot !== undefined, 'only a state machine with `snapshot` is asked for one');
     yield* this.#sessions.snapshot();
-    const checksum = new ByteWriter(6);
+    const checksum = new ByteWriter(14);
     checksum.u32(this.#checksum);
-    if (this.nodeMajor > 0) checksum.u16(this.nodeMajor);
+    if (this.nodeMajor > 0) {
+      checksum.u16(this.nodeMajor);
+      checksum.u64(this.lastCommandIndex);
+    }
     yield checksum.written();
     yield* this.#machine.snapshot();
   }
@@ -154,18 +166,22 @@ export class Runner {
   restore(index: number, blocks: Iterable<Uint8Array>): void {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
     const pieces = new PieceReader(blocks);
+    this.#restoreOwn(index, pieces);
+    this.#machine.restore(pieces.rest());
+    pieces.end();
+  }
+
+  /** Takes all but the state machine's state from the first blocks of a snapshot, for a reader of the log that has no other state. */
+  restoreSessions(index: number, blocks: Iterable<Uint8Array>): void {
+    this.#restoreOwn(index, new PieceReader(blocks));
+  }
+
+  #restoreOwn(index: number, pieces: PieceReader): void {
     this.#sessions.restore(pieces);
     const checksum = new ByteReader(pieces.next() ?? new Uint8Array(0));
     this.#checksum = checksum.u32();
     this.nodeMajor = checksum.isAtEnd ? 0 : checksum.u16();
-    this.#machine.restore(pieces.rest());
-    pieces.end();
-    this.#appliedIndex = index;
-  }
-
-  /** Takes only the sessions from the first blocks of a snapshot, for a reader of the log that has no other state. */
-  restoreSessions(index: number, blocks: Iterable<Uint8Array>): void {
-    this.#sessions.restore(new PieceReader(blocks));
+    this.lastCommandIndex = checksum.isAtEnd ? index : checksum.u64();
     this.#appliedIndex = index;
   }
 

@@ -18,6 +18,9 @@ export interface FreeSpace {
   stats(): { readonly noSpace: boolean };
 }
 
+/** A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. */
+const isHousekeeping = ({ kind, note }: Batch): boolean => !isLoad(kind) || note !== undefined;
+
 export class SpaceQueue<Item> {
   readonly #journal: FreeSpace;
   readonly #write: (record: Item) => boolean;
@@ -72,7 +75,7 @@ export class SpaceQueue<Item> {
   #takes(batches: readonly Batch[]): boolean {
     const { headroomBytes = 0 } = this.#journal;
     // A new leader must be able to begin, and members to be changed, when only the room for a snapshot is left.
-    const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => !isLoad(kind));
+    const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(isHousekeeping);
     if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
     this.#skipping = !this.#admits(batches.length, mayUseHeadroom || bytes === 0 ? bytes : bytes + headroomBytes);

@@ -24,7 +24,8 @@ export class BackgroundJobs {
   readonly services: Services;
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
-  /** Null for an engine, and for a state machine of this package. */
+  /** Both are null for an engine, and for a state machine of this package. */
+  readonly guard: ReplayGuard | null;
   readonly checkpointer: Checkpointer | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
@@ -46,13 +47,14 @@ export class BackgroundJobs {
     };
     this.#worker = worker;
     const guard = runsUserCode(host) ? new ReplayGuard(worker) : null;
-    this.snapshots = new Snapshots(worker, guard);
+    this.guard = guard;
     this.checkpointer =
       guard &&
       new Checkpointer(worker, guard, {
         isHeld: () => this.deploys.holdsWrites,
         takeSnapshot: () => (this.snapshots.status.logBytes === null ? null : this.snapshots.takeApplied()),
       });
+    this.snapshots = new Snapshots(worker, guard, this.checkpointer);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
@@ -66,6 +68,12 @@ export class BackgroundJobs {
 
   get holdsWrites(): boolean {
     return this.deploys.holdsWrites || this.checkpointer?.holdsWrites === true;
+  }
+
+  /** Null if no service has anything to flush. A checkpoint comes first, so that a copy of the log has one for its last commands. */
+  flush(): Promise<unknown> | null {
+    if (!this.services.canFlush) return null;
+    return this.checkpointer?.checkpointNow().then(() => this.services.flush()) ?? this.services.flush();
   }
 
   /** Resolves when no second copy of the state is left. */

@@ -330,6 +330,8 @@ export abstract class BareWorker implements LogService {
   }
 
   #noContact(): ScriptoriumError {
+    const { divergence, unavailableReason } = this.#poison;
+    if (divergence !== null && unavailableReason !== null) return this.#current?.restoring ?? unavailableReason;
     return this.#current === null || this.#crashLoop.isBackingOff
       ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
       : (this.#current.restoring ??
@@ -371,7 +373,7 @@ export abstract class BareWorker implements LogService {
     this.#cancelRestart();
     this.#readiness.stop();
     this.metrics.history.stop();
-    const flushing = isPlanned ? this.#current?.jobs?.services.flush() : null;
+    const flushing = isPlanned ? this.#current?.jobs?.flush() : null;
     if (flushing) await flushing;
     this.#isClosed = true;
     await this.#restart;

@@ -29,7 +29,7 @@ export interface RunningWorker {
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
   /** See `Checkpointer.transferLeadership`. */
-  transferLeadership(to?: Incarnation | null): Promise<boolean>;
+  transferLeadership(to: Incarnation): Promise<boolean>;
   /** As if a client had asked for it. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */

@@ -169,7 +169,10 @@ export interface WorkerContext {
    * while there is none, or while this worker leads. `reason` is for its log. Rejects if the scribes do not answer.
    */
   restoreFrom(index: Index, reason: string): Promise<void>;
-  /** Hands the lead to the worker with this incarnation. Resolves within an election timeout: true on success. */
+  /**
+   * Hands the lead to the worker with this incarnation, and resolves with true on success. That takes up to an election timeout.
+   * With your own state machine, a checkpoint comes first, and a worker on another major version of Node.js does not get it.
+   */
   transferLeadership(to: string): Promise<boolean>;
   /** What the scribes store, for a service that copies it. Its links stay open until `signal` is aborted. */
   openHistory(signal: AbortSignal): StoredHistory;

@@ -155,10 +155,12 @@ export class Services {
     return this.#packOwners.flatMap(({ name }) => (typeof serviceTable[name] === 'function' ? [] : name));
   }
 
-  /** Null if none has anything to flush. */
-  flush(): Promise<unknown> | null {
-    const flushing = this.#running.flatMap((service) => service.flush() ?? []);
-    return flushing.length === 0 ? null : Promise.all(flushing);
+  get canFlush(): boolean {
+    return this.#running.some(({ canFlush }) => canFlush);
+  }
+
+  flush(): Promise<unknown> {
+    return Promise.all(this.#running.map((service) => service.flush()));
   }
 
   async stop(): Promise<void> {
@@ -358,7 +360,7 @@ export class Services {
       takeSnapshot: () => this.#scheduler.takeNow(),
       takeOwnSnapshot: () => this.#snapshots.takeApplied(),
       restoreFrom: (index, reason) => this.#restoreFrom(index, reason, signal),
-      transferLeadership: (to) => driver.transferLeadership(to),
+      transferLeadership: (to) => this.#worker.transferLeadership(to),
       openHistory: (until) =>
         new HistoryOnScribes(
           {

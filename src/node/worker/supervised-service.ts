@@ -199,6 +199,10 @@ export class SupervisedService {
     return this.#dataOf<ServiceMetric[]>('metrics', METRICS) ?? [];
   }
 
+  get canFlush(): boolean {
+    return this.hooks?.flush !== undefined;
+  }
+
   /** Null if it has nothing to flush. */
   flush(): Promise<void> | null {
     return this.hooks?.flush === undefined ? null : this.#windDown('flush', this.hooks);

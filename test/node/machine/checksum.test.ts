@@ -8,8 +8,8 @@ import { Runner } from '../../../src/node/machine/runner.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
 import { batch, startHost } from './hosts.ts';
 
-/** Of a state machine that returns these texts, and throws these errors. */
-function checksumOf(...results: (string | Error)[]): number {
+/** With a state machine that returns these texts, and throws these errors. */
+function runnerAfter(...results: (string | Error)[]): Runner {
   const { section, ...place } = batch(1, ...results.map(() => ''));
   const apply = (): Uint8Array => {
     const result = results.shift();
@@ -18,8 +18,21 @@ function checksumOf(...results: (string | Error)[]): number {
   };
   const runner = new Runner({ apply, read: (query) => query }, new CrashLocation());
   runner.apply({ kind: 'apply', run: 1, batches: [{ ...place, sectionBytes: section!.length }], bytes: section! });
-  return runner.checkpoint().results;
+  return runner;
 }
+
+const checksumOf = (...results: (string | Error)[]): number => runnerAfter(...results).checkpoint().results;
+
+test('the checksum begins where the log first names a version of Node.js, and goes on at later marks', () => {
+  const afterMark = (result: string, nodeMajor: number): number => {
+    const runner = Object.assign(runnerAfter(result), { nodeMajor });
+    const mark = { ...batch(2, ''), sectionBytes: null, nodeMajor: 24 };
+    runner.apply({ kind: 'apply', run: 2, batches: [mark], bytes: new Uint8Array(0) });
+    return runner.checkpoint().results;
+  };
+  assert.equal(afterMark('a', 0), afterMark('b', 0));
+  assert.notEqual(afterMark('a', 20), afterMark('b', 20));
+});
 
 test('of a thrown error only the code counts, and the results around it do', () => {
   const error = new SyntaxError('Unexpected token');

@@ -199,6 +199,9 @@ describe('S27: a scribe with a full disk', () => {
       verdicts.map((message) => space.judge(message)),
       ['whole', 'unstored', 'whole', 'unstored'],
     );
+    const load = of('synthetic', 401);
+    const mark = load.batches.map((batch) => ({ ...batch, note: { kind: 'mark', nodeMajor: 20 } as const }));
+    assert.deepEqual([space.judge(load), space.judge({ ...load, batches: mark })], ['unstored', 'whole']);
   });
 
   test('hears nothing that may have it write once the reserve is used up', () => {

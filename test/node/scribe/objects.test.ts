@@ -244,7 +244,7 @@ describe('a scribe that has lost its configuration', { concurrency: true }, () =
         await until('the log to be dropped', () => hurt.status().logStart.index > 0 || undefined);
       }
       await first.propose(Buffer.from('two'), CALL_OPTIONS);
-      await first.stop();
+      await first.kill(); // a planned stop would leave a snapshot, with one more copy of the configuration
       await hurt.stop();
 
       damage(rig.pathOf('s0'), Buffer.from(rig.contacts.scribes[2]!), place === 'manifest' ? LABELS : 1);

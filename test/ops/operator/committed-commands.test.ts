@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
 const MACHINE = { module: new URL('../../node/machine/machines/list.js', import.meta.url) };
@@ -30,13 +31,15 @@ test('a feed goes on after a snapshot; after compaction it is refused, or begins
   await write('a');
   const from = await write('b');
   await worker.takeSnapshot();
-  await write('c');
+  const c = await write('c');
   assert.deepEqual(await read({ from }), ['b', 'c']);
+  await until('a checkpoint', () => worker.status().appliedIndex > c || undefined);
   const { id } = await worker.takeSnapshot({ compact: true });
   await write('d');
   assert.deepEqual(scribe.status().logStart, id);
   assert.deepEqual(await read({}), ['d']);
-  await assert.rejects(read({ from }), { code: 'RANGE_GONE', message: /onSnapshot/ });
+  assert.deepEqual(await read({ from: c + 1 }), ['d'], 'it has missed only a checkpoint');
+  await assert.rejects(read({ from: c }), { code: 'RANGE_GONE', message: /onSnapshot/ });
   const states: unknown[] = [];
   const onSnapshot: CommittedOptions['onSnapshot'] = ({ index, pieces }) =>
     void states.push([index, Array.from(pieces, textOf)]);

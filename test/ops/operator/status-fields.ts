@@ -25,7 +25,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   SparesStatus: 'afterMillis last',
   TcpStatus: 'packets roundTripMicros',
   TimerFigures: 'nextMillis pending',
-  WorkerStatus: `appliedIndex batchesInFlight clusterId code commitIndex configuration digests electionTimeoutMillis engine
+  WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
+    electionTimeoutMillis engine
     heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones sessions
     settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };

@@ -18,6 +18,10 @@ export interface Traits {
   readonly survivesOn?: string;
   /** It lists the version of Node.js in place of its own, as if each V8 computed every command differently. */
   readonly dependsOnNode?: boolean;
+  /** Its commands answer nothing, so only reads and a digest show its state. */
+  readonly isSilent?: boolean;
+  /** Its digest is empty while the state has fewer commands. */
+  readonly digestFrom?: number;
 }
 
 /** The number of a command that ends the thread. */
@@ -34,7 +38,7 @@ export function answerTo(lines: readonly Line[]): string {
 }
 
 function ledger(traits: Traits): StateMachine {
-  const { hasDigest, ballastBytes, flaw, flawFrom, onlyOn, survivesOn } = traits;
+  const { hasDigest, ballastBytes, flaw, flawFrom, onlyOn, survivesOn, isSilent, digestFrom = 0 } = traits;
   const version = traits.dependsOnNode ? Number(process.version) : traits.version;
   if (onlyOn !== undefined && onlyOn !== process.title) throw new Error('a package is not installed');
   let lines: Line[] = [];
@@ -44,7 +48,7 @@ function ledger(traits: Traits): StateMachine {
       const number = Buffer.from(command.subarray(0, 4)).readUInt32LE();
       if (number === POISON && survivesOn !== process.title) process.exit(1);
       lines.push([number, version]);
-      return Buffer.from(answerTo(lines));
+      return Buffer.from(isSilent ? '' : answerTo(lines));
     },
     read: () => Buffer.from(JSON.stringify(lines)),
     *snapshot() {
@@ -59,7 +63,7 @@ function ledger(traits: Traits): StateMachine {
       lines = JSON.parse(Buffer.from(first as Uint8Array).toString());
       if (shows('restores-less')) lines.shift();
     },
-    ...(hasDigest && { digest: () => answerTo(lines) }),
+    ...(hasDigest && { digest: () => (lines.length < digestFrom ? '' : answerTo(lines)) }),
   };
 }
 

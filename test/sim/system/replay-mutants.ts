@@ -7,9 +7,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'divergedReplay',
     caughtBy: 'silent-divergence',
     seed: 1,
-    patches: [
-      { file: 'node/worker/replay/replay-guard.js', find: 'differenceOf(logged, this.marked)', replace: 'null' },
-    ],
+    patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'difference === null', replace: 'true' }],
   },
   {
     name: 'a skipped checkpoint leaves the later ones in force',
@@ -52,7 +50,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'witness !== null', replace: 'false' }],
+    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'witness === undefined', replace: 'true' }],
   },
   {
     name: 'a leader answers commands after its last snapshot',
@@ -73,5 +71,71 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
         replace: 'true',
       },
     ],
+  },
+  {
+    name: 'a new leader gives its unchecked state to a worker of the old version',
+    scenario: 'uncheckedTail',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/worker/replay/node-version.js',
+        find: 'leader.status.answeringNodeMajor === NODE_MAJOR',
+        replace: 'false',
+      },
+      { file: 'node/worker/replay/replay-guard.js', find: '!this.isUnconfirmed', replace: 'true' },
+      { file: 'node/worker/snapshots/snapshots.js', find: 'this.#guard?.isUnconfirmed === true', replace: 'false' },
+    ],
+  },
+  {
+    name: 'only a snapshot that covers the checkpoint ends a halt',
+    scenario: 'uncheckedTail',
+    caughtBy: 'state-not-rebuilt',
+    seed: 1,
+    patches: [{ file: 'node/worker/apply/poison-entries.js', find: 'this.#divergedFrom < index', replace: 'false' }],
+  },
+  {
+    name: 'the lead moves to another version in the preferred zone',
+    scenario: 'hiddenDifference',
+    caughtBy: 'replayed-on-other-version',
+    seed: 1,
+    patches: [
+      { file: 'node/worker/placement/leader-watch.js', find: 'computesAlike(worker.host, it)', replace: 'true' },
+      { file: 'node/worker/replay/checkpointer.js', find: '.includes(to)', replace: '' },
+    ],
+  },
+  {
+    name: 'equal results are taken for equal states',
+    scenario: 'hiddenDifference',
+    caughtBy: 'silent-divergence',
+    seed: 1,
+    patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'logged.digest !== null', replace: 'true' }],
+  },
+  {
+    name: 'a new version prefers its replay to a snapshot',
+    scenario: 'hiddenDifference',
+    caughtBy: 'silent-divergence',
+    seed: 1,
+    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'index > 0 && stillLeads()', replace: 'false' }],
+  },
+  {
+    name: 'the archive is flushed before the last checkpoint',
+    scenario: 'restoredReplay',
+    caughtBy: 'silent-divergence',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/worker/background-jobs.js',
+        find: 'this.checkpointer?.checkpointNow()',
+        replace: 'Promise.resolve()',
+      },
+    ],
+  },
+  {
+    name: 'code that stands in must have every earlier digest',
+    scenario: 'replayedSwap',
+    caughtBy: 'no-progress-after-faults',
+    seed: 1,
+    patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'logged.index < index', replace: 'false' }],
   },
 ];

@@ -1,13 +1,15 @@
 /** Node.js is upgraded under a state machine that computes every command differently on each version. */
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
+import { ARCHIVE } from './archive-scenarios.ts';
 import type { Worker } from './cluster.ts';
-import { begin, PROGRESS, type Stage, snapshot } from './stage.ts';
+import type { Line, Traits } from './ledger.ts';
+import { begin, PROGRESS, restoreExport, type Stage, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
 /** Small commands, so that there are no snapshots but those of the upgrade. */
-async function beginOnNode20(world: World, workers: number): Promise<Stage> {
-  const stage = await begin(world, { dependsOnNode: true, ballastBytes: 0 }, workers);
+async function beginOnNode20(world: World, workers: number, traits: Partial<Traits> = {}): Promise<Stage> {
+  const stage = await begin(world, { dependsOnNode: true, ballastBytes: 0, ...traits }, workers);
   stage.witness.commandBytes = 8;
   return stage;
 }
@@ -29,11 +31,13 @@ async function readError({ cluster }: Stage): Promise<ScriptoriumError | null> {
     .finally(() => client.close());
 }
 
+const leads = ({ node }: Worker): boolean => node?.status().role === 'leader';
+
 /** Rolling, under load. */
 export async function nodeUpgrade(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 3);
   const { cluster, witness, random } = stage;
-  const leader = (): Worker | undefined => cluster.workers.find(({ node }) => node?.status().role === 'leader');
+  const leader = (): Worker | undefined => cluster.workers.find(leads);
 
   await witness.rest();
   await world.sleep(3000);
@@ -107,6 +111,110 @@ export async function divergedReplay(world: World): Promise<void> {
   startOn(stage, worker, 26);
   await witness.propose(await cluster.connect('last'));
   startOn(stage, worker, 28);
-  await world.sleep(5000);
+  await world.until(5000, () => leads(worker), 10);
+  demand(await snapshot(stage), PROGRESS, () => 'a new leader refuses a snapshot');
   await demandFinding('unverified-replay');
+}
+
+/** The old version dies before its last command has a checkpoint, and then before the checkpoint has a snapshot. */
+export async function uncheckedTail(world: World): Promise<void> {
+  const stage = await beginOnNode20(world, 1);
+  const { cluster, witness } = stage;
+  const [old, upgraded] = [cluster.workers[0]!, cluster.addWorker()];
+  const client = await cluster.connect('last');
+  await witness.rest();
+  await world.sleep(3000);
+
+  await witness.propose(client);
+  cluster.kill(old);
+  startOn(stage, upgraded, 24);
+  await world.until(5000, () => leads(upgraded), 10);
+  cluster.startWorker(old);
+  await world.sleep(15_000);
+  demand(leads(old), 'answer-not-rebuilt', () => 'the version that knows the last answer does not lead');
+
+  await witness.propose(client);
+  await snapshot(stage);
+  await world.until(5000, () => upgraded.node!.whyNotReady() !== null, 1);
+  cluster.kill(old);
+  await world.sleep(500);
+  const why = `${upgraded.node!.whyNotReady()}`;
+  demand(why.startsWith('HALTED: entries'), 'silent-divergence', () => `while it restarts, it says ${why}`);
+  await world.sleep(5000);
+  const error = await readError(stage);
+  demand(error === null, 'state-not-rebuilt', () => `a snapshot has every command, but a read gets ${error}`);
+  await witness.judge();
+}
+
+/** The states differ, and no checkpoint shows it. The new version is in the zone that should lead. */
+export async function hiddenDifference(world: World): Promise<void> {
+  const stage = await beginOnNode20(world, 2, { isSilent: true, hasDigest: false });
+  const { cluster, witness } = stage;
+  const olds = [...cluster.workers];
+  const demandOldState = async (when: string): Promise<void> => {
+    await witness.rest();
+    await world.sleep(5000);
+    const state = await cluster.workers.find(leads)!.node!.read(Buffer.of(0));
+    const changed = JSON.parse(Buffer.from(state).toString()).filter(([, version]: Line) => version !== 20);
+    demand(changed.length === 0, 'silent-divergence', () => `${when}, ${changed.length} commands have another effect`);
+  };
+  const upgraded = cluster.addWorker();
+  for (const worker of cluster.workers)
+    worker.options = { zone: worker === upgraded ? 'near' : 'far', leaderZone: 'near' };
+  for (const worker of olds) startOn(stage, worker, 20);
+  await witness.demandWrites(5, PROGRESS);
+  startOn(stage, upgraded, 24);
+  const hasMoved = await world.until(10_000, () => leads(upgraded));
+  demand(!hasMoved, 'replayed-on-other-version', () => 'the lead has gone to another version without a snapshot');
+  await demandOldState('under the old leader');
+  const taken = await upgraded.node!.takeSnapshot().catch(() => null);
+  demand(taken === null, 'silent-divergence', () => 'the wrong state has become a snapshot');
+
+  const [first, second] = (leads(olds[0]!) ? olds : olds.toReversed()) as [Worker, Worker];
+  second.process!.pause();
+  cluster.kill(first);
+  await world.until(5000, () => leads(upgraded));
+  second.process!.resume();
+  await demandOldState('with an old worker left');
+
+  await snapshot(stage);
+  cluster.kill(second);
+  await demandOldState('with only a snapshot left');
+}
+
+/** The only worker stops right after a command, and the archive is restored on another version. */
+export async function restoredReplay(world: World): Promise<void> {
+  const stage = await beginOnNode20(world, 1);
+  const { cluster, witness } = stage;
+  const worker = cluster.workers[0]!;
+  await witness.rest();
+  cluster.workerOptions = { archive: ARCHIVE };
+  startOn(stage, worker, 20);
+  await world.sleep(5000);
+  await snapshot(stage);
+  await world.sleep(30_000);
+  await witness.propose(await cluster.connect('last'));
+  await cluster.stop(worker);
+
+  await restoreExport(stage, ARCHIVE.url);
+  cluster.workerOptions = {};
+  startOn(stage, worker, 24);
+  cluster.startAll();
+  const error = await readError(stage);
+  demand(error?.code === 'HALTED', 'silent-divergence', () => `a read gets ${error ?? 'an answer'}`);
+  world.nodeMajors.delete(worker.name);
+  await witness.judge();
+}
+
+/** `swap --replay` to code that has the same digest now, and had another at the earlier checkpoints. */
+export async function replayedSwap(world: World): Promise<void> {
+  const { cluster, witness } = await beginOnNode20(world, 2, { hasDigest: true });
+  await witness.demandWrites(50, PROGRESS);
+  const image = { ...cluster.image, digestFrom: witness.told.length };
+  const { pathname } = cluster.workers.map((worker) => cluster.install(worker, image))[0]!;
+  const { swapMachine } = cluster.operator.load('ops/operator/control/swap.js');
+  const outcome = await swapMachine(cluster.contacts, pathname, true).catch(String);
+  demand(typeof outcome !== 'string', PROGRESS, () => `${outcome}`);
+  await witness.demandWrites(5, PROGRESS);
+  await witness.judge();
 }

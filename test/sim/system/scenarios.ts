@@ -14,7 +14,14 @@ import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scen
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
-import { divergedReplay, nodeUpgrade } from './replay-scenarios.ts';
+import {
+  divergedReplay,
+  hiddenDifference,
+  nodeUpgrade,
+  replayedSwap,
+  restoredReplay,
+  uncheckedTail,
+} from './replay-scenarios.ts';
 import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
 import {
@@ -483,6 +490,10 @@ export const SCENARIOS = {
   missedSwap,
   nodeUpgrade,
   divergedReplay,
+  uncheckedTail,
+  hiddenDifference,
+  restoredReplay,
+  replayedSwap,
   reusedAddress,
   clocks,
   loneClock,

@@ -78,13 +78,13 @@ export const exportSnapshot = ({ cluster }: Scene): Promise<unknown> =>
   cluster.operator.load('ops/operator/archive/export.js').exportSnapshot(cluster.contacts, EXPORT_URL);
 
 /** Ends all servers, and gives the scribes the directories of a new cluster that begins with the export. */
-export async function restoreExport({ cluster }: Scene): Promise<void> {
+export async function restoreExport({ cluster }: Scene, url = EXPORT_URL): Promise<void> {
   const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
   const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   cluster.file = cluster.newFile();
   const homes = cluster.scribes.map((scribe) => ({ scribeId: scribe.name, directory: cluster.directoryOf(scribe) }));
-  cluster.file = (await withArchive({ url: EXPORT_URL }, (it) => restoreFromArchive(it, cluster.file, homes))).cluster;
+  cluster.file = (await withArchive({ url }, (it) => restoreFromArchive(it, cluster.file, homes))).cluster;
 }
 
 /** Starts a blank scribe, lets `meanwhile` pass, and has it take the place of the old one, which is gone at once. */

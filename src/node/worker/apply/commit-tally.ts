@@ -35,7 +35,8 @@ export class CommitTally {
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
     // A no-op closes the open pack, if there is one.
-    if (kind !== 'synthetic' && kind !== 'configuration') this.lastChange = lastIndex(batch);
+    if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
+      this.lastChange = lastIndex(batch);
     if (kind === 'body' || kind === 'noop') this.#openPack = batch.place?.pack ?? 0;
     if (kind === 'body' && this.#openPack !== 0) {
       this.lastBody = { index: batch.firstIndex, term: batch.term };

@@ -14,6 +14,8 @@ export class PoisonEntries {
   #cause = '';
   #maySkip = true;
   #isDiverged = false;
+  /** The snapshot from which the state was built that has differed from a checkpoint; 0 for none. */
+  #divergedFrom: Index = 0;
   /** For each skipped entry, the one that has ordered it. */
   readonly #skippedBy = new Map<Index, Index>();
 
@@ -38,8 +40,9 @@ export class PoisonEntries {
     this.#isDiverged = false;
   }
 
-  /** Stops before the checkpoint in the entry `index`. */
-  diverged(index: Index, cause: string): void {
+  /** Stops before the checkpoint in the entry `index`. The state that differs was built from the snapshot up to `start`. */
+  diverged(index: Index, cause: string, start: Index): void {
+    this.#divergedFrom = start;
     this.stopBefore(index, cause);
     this.#isDiverged = true;
   }
@@ -55,9 +58,14 @@ export class PoisonEntries {
     return false;
   }
 
-  /** The state machine has come past this entry, for example by a snapshot. */
+  /** Whether a snapshot up to `index` may get this worker going. What a checkpoint finds wrong may lie anywhere before it. */
+  isHelpedBy(index: Index): boolean {
+    return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));
+  }
+
+  /** The state machine was restored from a snapshot up to this entry. */
   passed(index: Index): void {
-    if (this.#stuckAt !== null && this.#stuckAt <= index) this.#stuckAt = null;
+    if (this.isHelpedBy(index)) this.#stuckAt = null;
   }
 
   /** `order`: the entry that orders it. Returns false if the entry was to be skipped already. */

@@ -56,8 +56,12 @@ export class PoisonWatch {
     const { members, options, peers, restart } = this.#worker;
     const { stuckAt } = options.poison;
     if (stuckAt === null) return;
-    if (!(await peers.scribes(members.memberAddresses)).some(({ status }) => covers(status, stuckAt))) return;
-    const message = `a snapshot covers entry ${stuckAt}, before which this worker has stopped`;
-    restart(new ScriptoriumError('RANGE_GONE', message), stuckAt);
+    const scribes = await peers.scribes(members.memberAddresses);
+    const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
+    // While the entry can still be skipped, a snapshot that cannot be restored must not keep this worker restarting.
+    const hasTried = newest < stuckAt && newest === options.needs;
+    if (hasTried || !options.poison.isHelpedBy(newest)) return;
+    const message = `a snapshot may get this worker past entry ${stuckAt}, before which it has stopped`;
+    restart(new ScriptoriumError('RANGE_GONE', message), Math.min(newest, stuckAt));
   }
 }

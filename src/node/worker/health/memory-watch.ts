@@ -29,7 +29,7 @@ export interface MemoryWatchOptions {
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
-  transferLeadership(to: Incarnation): Promise<unknown>;
+  transferLeadership(to: Incarnation): Promise<boolean>;
 }
 
 export class MemoryWatch {
@@ -71,7 +71,7 @@ export class MemoryWatch {
   async #letOtherLead(): Promise<void> {
     const { peers, followers, transferLeadership } = this.#options;
     const statuses = (await peers.workers(followers())).map(({ status }) => status);
-    const fit = statuses.find((one) => one.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
-    if (fit) await transferLeadership(fit.incarnation);
+    const fit = statuses.filter((one) => one.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
+    for (const { incarnation } of fit) if (await transferLeadership(incarnation)) return;
   }
 }

@@ -27,6 +27,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const core = driver?.core;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   const services = servicesStatus(current?.jobs?.services.statuses() ?? []);
+  const answeringNodeMajor = current?.jobs?.guard?.answeredBy ?? 0;
   return {
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',
@@ -35,6 +36,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
     ...current?.jobs?.scribeWatch?.status,
     ...describeMachine(machine, current?.host),
+    ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
     troubles: [...options.troubles.list(), ...troublesOf(services), ...(access.security?.credentials?.troubles ?? [])],

@@ -8,6 +8,7 @@ import { LeaderZone, type Successor } from '../../../core/worker/leader-zone.ts'
 import { isFull } from '../../../net/status/memory-full.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { reaches } from '../../../net/status/zones.ts';
+import { computesAlike } from '../replay/node-version.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
@@ -22,6 +23,7 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
     leaderZone: it.leaderZone,
     isFit:
       it.notReady === null &&
+      computesAlike(worker.host, it) &&
       !isFull(it.memory) &&
       isVoteQuorum(driver.core.configuration.configuration, (storageUuid) => reaches(it, storageUuid)),
   });

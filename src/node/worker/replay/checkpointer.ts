@@ -4,7 +4,7 @@
  */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/troubles/kinds.ts';
-import type { Incarnation, ReplayNote } from '../../../core/types.ts';
+import type { Incarnation, Index, ReplayNote } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { encodeNoteBatch } from '../../../wire/batch/batch.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -16,6 +16,8 @@ import type { ReplayGuard } from './replay-guard.ts';
 const CHECKPOINT_MILLIS = 1000;
 /** Time for the other workers to find a new leader. */
 const FOLLOWERS_MILLIS = 500;
+/** For so long, the lead is offered again to a worker that may still be reading the log. */
+const OFFER_MILLIS = 5000;
 /** Writes wait at most so long for the checkpoint before a transfer. */
 const TRANSFER_MILLIS = 1000;
 /** The same for the snapshot before a stop. */
@@ -80,16 +82,29 @@ export class Checkpointer implements DriverObserver {
     this.stepped();
   }
 
-  /** Like `WorkerDriver.transferLeadership`, after a checkpoint of all that this worker has answered. */
-  transferLeadership(to: Incarnation | null = null): Promise<boolean> {
-    return this.#transferAfter(TRANSFER_MILLIS, () => this.#checkpoint(), to);
+  /** Logs the checkpoint that is due, unless that takes too long. Never rejects. */
+  checkpointNow(): Promise<void> {
+    return atMost(TRANSFER_MILLIS, this.#checkpoint());
+  }
+
+  /** Waits a while for this leader to make its state that of the cluster, or to pass the lead on. Never rejects. */
+  awaitTakeOver(): Promise<void> {
+    return atMost(2 * OFFER_MILLIS, this.#checkpoint());
+  }
+
+  /**
+   * Like `WorkerDriver.transferLeadership`, after a checkpoint of all that this worker has answered. It refuses a worker of another
+   * version: that one needs a snapshot, and only a stop is worth holding writes for so long.
+   */
+  async transferLeadership(to: Incarnation): Promise<boolean> {
+    return (await this.#followersOn(NODE_MAJOR)).includes(to) && (await this.#transferToAlike(to));
   }
 
   /** Before a planned stop. Unless a worker of this version takes over, the next one may be of another, and needs a snapshot. */
   async retire(): Promise<void> {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
-    const alike = await this.#followerOn(NODE_MAJOR);
-    if (alike !== null && (await this.transferLeadership(alike))) return;
+    const [alike] = await this.#followersOn(NODE_MAJOR);
+    if (alike !== undefined && (await this.#transferToAlike(alike))) return;
     this.#holds++; // for good: the snapshot is to have all that this worker has answered
     const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
     if (!isTransferred && this.#lastSnapshot !== null) await atMost(LAST_WORKER_MILLIS, this.#lastSnapshot);
@@ -109,6 +124,10 @@ export class Checkpointer implements DriverObserver {
     return this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion;
   }
 
+  #transferToAlike(to: Incarnation): Promise<boolean> {
+    return this.#transferAfter(TRANSFER_MILLIS, () => this.#checkpoint(), to);
+  }
+
   async #transferAfter(millis: number, work: () => Promise<void>, to: Incarnation | null): Promise<boolean> {
     const { driver, troubles } = this.#worker;
     this.#holds++;
@@ -124,14 +143,19 @@ export class Checkpointer implements DriverObserver {
   }
 
   async #leaveSnapshot(): Promise<void> {
-    const { options, members, signal, followers, host } = this.#worker;
+    const { followers, host } = this.#worker;
     await this.#checkpoint();
     if (!this.#isInCharge || this.#guard.changedAt === 0 || !host.canSnapshot) return;
-    const [newest] = await listSnapshots(options.access, members.scribeAddresses, signal);
-    if (followers().length === 0 && (newest?.snapshot.id.index ?? 0) >= this.#guard.changedAt) return;
+    if (followers().length === 0 && (await this.#newestSnapshot()) >= this.#guard.changedAt) return;
     this.#lastSnapshot = this.#options.takeSnapshot();
     const snapshot = await this.#lastSnapshot;
     if (snapshot !== null && followers().length > 0) await this.#log({ kind: 'snapshot', index: snapshot.id.index });
+  }
+
+  /** Its index; 0 if there is none. */
+  async #newestSnapshot(): Promise<Index> {
+    const { options, members, signal } = this.#worker;
+    return (await listSnapshots(options.access, members.scribeAddresses, signal))[0]?.snapshot.id.index ?? 0;
   }
 
   /** One at a time, since workers remember only their last mark. */
@@ -139,7 +163,7 @@ export class Checkpointer implements DriverObserver {
     const turn = this.#turn.then(async () => {
       const guard = this.#guard;
       if (!this.#isInCharge || !this.#isDue) return;
-      if (guard.followsOtherVersion && guard.unverified !== null && !(await this.#mustAdopt())) return;
+      if (guard.followsOtherVersion && !(await this.#takeOver())) return;
       if (!(await this.#log({ kind: 'mark', nodeMajor: NODE_MAJOR })) || guard.marked === null) return;
       await this.#log({ kind: 'checkpoint', ...guard.marked });
     });
@@ -147,30 +171,40 @@ export class Checkpointer implements DriverObserver {
     return turn;
   }
 
-  /** A leader of another version has died after its last checkpoint. Only a worker of that version knows what it has answered. */
-  async #mustAdopt(): Promise<boolean> {
+  /**
+   * Before this version answers in place of another, it looks for a truer state than a replay gives: that of a worker of the other
+   * version, or else the newest snapshot. Resolves with false if this worker no longer leads.
+   */
+  async #takeOver(): Promise<boolean> {
     const { driver, troubles } = this.#worker;
-    const { answeredBy, unverified } = this.#guard;
+    const { answeredBy, unverified, isUnconfirmed } = this.#guard;
     const { term } = driver.core;
-    await pause(FOLLOWERS_MILLIS);
-    const witness = await this.#followerOn(answeredBy);
-    if (witness !== null) await driver.transferLeadership(witness);
-    if (!this.#leads || driver.core.term !== term) return false;
+    const stillLeads = (): boolean => this.#leads && driver.core.term === term;
+    for (const end = systemClock.now() + OFFER_MILLIS; isUnconfirmed && stillLeads() && systemClock.now() < end; ) {
+      await pause(FOLLOWERS_MILLIS);
+      const [witness] = await this.#followersOn(answeredBy);
+      if (witness === undefined) break;
+      await driver.transferLeadership(witness);
+    }
+    const index = await this.#newestSnapshot();
+    if (index > 0 && stillLeads()) await this.#log({ kind: 'snapshot', index });
+    if (!stillLeads()) return false;
+    if (unverified === null) return true;
     const what = `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} has answered and no checkpoint covers`;
     troubles.report(UNVERIFIED_REPLAY, what, { forMillis: NOTABLE_MILLIS });
     return true;
   }
 
-  /** The one that has come furthest of those that have not halted. */
-  async #followerOn(nodeMajor: number): Promise<Incarnation | null> {
+  /** Those that have not halted; first the one that has come furthest. */
+  async #followersOn(nodeMajor: number): Promise<readonly Incarnation[]> {
     const { peers, followers } = this.#worker;
     try {
       const fit = (await peers.workers(followers()))
         .map(({ status }) => status)
         .filter((status) => nodeMajorOf(status) === nodeMajor && status.notReady?.startsWith('HALTED') !== true);
-      return fit.toSorted((one, other) => other.appliedIndex - one.appliedIndex)[0]?.incarnation ?? null;
+      return fit.toSorted((one, other) => other.appliedIndex - one.appliedIndex).map(({ incarnation }) => incarnation);
     } catch {
-      return null; // a status is malformed
+      return []; // a status is malformed
     }
   }
 

@@ -17,6 +17,10 @@ export const nodeMajorOf = ({ host }: WorkerStatus): number => Number.parseInt(h
 /** An engine does not run on V8, and the state machines of this package use nothing that the language leaves open. */
 export const runsUserCode = ({ copy, code }: StateHost): boolean => copy === null && versionOf(code) === null;
 
+/** Whether the other worker is sure to come to the state of this one, from the same log and code. */
+export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
+  !runsUserCode(host) || nodeMajorOf(other) === NODE_MAJOR;
+
 /**
  * If the leader at `address` runs another version, has it take a snapshot, so that this worker need not replay what it has
  * answered. Never rejects: the leader's status tells of a failed snapshot, and the checkpoints guard the replay in its place.
@@ -26,6 +30,8 @@ export async function askOtherVersionForSnapshot(address: string, access: Access
   try {
     const [leader] = await peers.workers([address]);
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
+    // It has answered nothing yet, and may be looking for a worker of this version.
+    if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     if (leader.status.snapshots.logBytes === null) return;
     const link = await connectTo(address, access);
     const close = (): void => link.close();

@@ -1,6 +1,6 @@
 /**
  * Compares this worker's state with the checkpoints in the log, and stops it before one that differs (R33). It goes on from a
- * snapshot that covers that checkpoint, or when an operator has it skipped.
+ * newer snapshot, or when an operator has the checkpoint skipped.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -24,7 +24,10 @@ export class ReplayGuard implements DriverObserver {
   changedAt: Index = 0;
   /** The same, of the entries that another version has answered. */
   #foreignAt: Index = 0;
-  /** Up to here, the state is known to be the one that clients were answered from. */
+  /** The first of these whose effect no digest has confirmed. Null if there is none, or this version has taken over since. */
+  #unconfirmedFrom: Index | null = null;
+  readonly #start: Index;
+  /** Up to here, the state is from a snapshot or has matched a checkpoint. */
   verifiedThrough: Index;
   /** Of this state, at the last mark. */
   marked: Checkpoint | null = null;
@@ -37,6 +40,7 @@ export class ReplayGuard implements DriverObserver {
     const thread = worker.host.asThread();
     this.#worker = worker;
     this.answeredBy = thread.restoredNodeMajor;
+    this.#start = driver.applied;
     this.verifiedThrough = driver.applied;
     thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
     driver.observe(this);
@@ -54,14 +58,17 @@ export class ReplayGuard implements DriverObserver {
     return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
   }
 
+  /** Whether the state may differ from the one that has answered. Without a digest, equal results do not rule that out. */
+  get isUnconfirmed(): boolean {
+    return this.#unconfirmedFrom !== null;
+  }
+
   /** Throws SNAPSHOT_REFUSED if the state may be wrong: a snapshot would make it that of all workers. */
   checkMaySnapshot(): void {
-    const { driver, options } = this.#worker;
-    const { divergence } = options.poison;
+    const { divergence } = this.#worker.options.poison;
     if (divergence !== null) throw new ScriptoriumError('SNAPSHOT_REFUSED', `${divergence}; ask another worker`);
-    // A leader has seen the whole log, so no checkpoint is left to wait for.
-    if (this.unverified === null || (driver.core.role === 'leader' && driver.appliedTerm === driver.core.term)) return;
-    const message = `another version of Node.js has answered ${this.unverified}; ask the leader`;
+    if (!this.isUnconfirmed) return;
+    const message = `this worker has computed entries ${this.#unconfirmedFrom} to ${this.#foreignAt} on another version of Node.js than has answered them; ask a worker on Node.js ${this.answeredBy}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
@@ -73,6 +80,7 @@ export class ReplayGuard implements DriverObserver {
       else if (kind === 'command' || kind === 'swap') this.#changed(batch);
       else if (note?.kind === 'mark') {
         this.answeredBy = note.nodeMajor;
+        if (!this.followsOtherVersion) this.#unconfirmedFrom = null;
         this.marked = this.#made.find(({ index }) => index === firstIndex) ?? null;
       } else if (note?.kind === 'checkpoint') this.#compare(note, firstIndex);
       else if (note?.kind === 'snapshot') this.#preferSnapshot(note.index);
@@ -98,31 +106,36 @@ export class ReplayGuard implements DriverObserver {
   #changed(batch: Batch): void {
     const { role, term } = this.#worker.driver.core;
     this.changedAt = lastIndex(batch);
-    if (this.followsOtherVersion && !(role === 'leader' && batch.term === term)) this.#foreignAt = this.changedAt;
+    if (!this.followsOtherVersion || (role === 'leader' && batch.term === term)) return;
+    this.#foreignAt = this.changedAt;
+    this.#unconfirmedFrom ??= batch.firstIndex;
   }
 
   #compare(logged: Checkpoint, entry: Index): void {
-    const { options, restart } = this.#worker;
+    const { options, host, restart } = this.#worker;
     // The mark may lie in the snapshot from which this worker has started.
     if (this.marked?.index !== logged.index || options.poison.voidsCheckpoint(entry)) return;
-    const difference = differenceOf(logged, this.marked);
+    // Code that stands in has shown the same results, but the same digest only where it was ordered.
+    const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
+    const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {
       this.verifiedThrough = logged.index;
+      if (logged.digest !== null && !isStandIn)
+        this.#unconfirmedFrom = this.unverified === null ? null : logged.index + 1;
       return;
     }
     const versions = this.followsOtherVersion
       ? `Node.js ${this.answeredBy} has answered them, and this is Node.js ${NODE_MAJOR}`
       : 'it depends on more than the log';
     const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the checkpoint in entry ${entry} says: the state machine ${difference}; ${versions}`;
-    options.poison.diverged(entry, why);
+    options.poison.diverged(entry, why, this.#start);
     restart(new ScriptoriumError('HALTED', why), entry);
   }
 
-  /** Without a digest, equal results do not show that the states are equal. */
   #preferSnapshot(index: Index): void {
     const { options, restart } = this.#worker;
-    const hasTried = options.needs >= index;
-    if (this.#foreignAt === 0 || this.marked?.digest !== null || hasTried) return;
+    const hasTried = options.needs >= index || options.poison.stuckAt !== null;
+    if (this.#unconfirmedFrom === null || index < this.#unconfirmedFrom || hasTried) return;
     restart(new ScriptoriumError('RANGE_GONE', 'another version of Node.js has left its state in a snapshot'), index);
   }
 }

@@ -11,7 +11,8 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import type { StateCopy } from '../engine.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
-import { NODE_MAJOR, nodeMajorOf, runsUserCode } from '../replay/node-version.ts';
+import type { Checkpointer } from '../replay/checkpointer.ts';
+import { computesAlike } from '../replay/node-version.ts';
 import type { ReplayGuard } from '../replay/replay-guard.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
@@ -27,6 +28,7 @@ const URGENT_GROWTH = 1 / 4;
 export class Snapshots {
   readonly #worker: RunningWorker;
   readonly #guard: ReplayGuard | null;
+  readonly #checkpointer: Checkpointer | null;
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
   #turn: Promise<unknown> = Promise.resolve();
@@ -35,7 +37,8 @@ export class Snapshots {
   /** The failures in a row, and the entry that the last attempt was to cover. */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
-  constructor(worker: RunningWorker, guard: ReplayGuard | null) {
+  constructor(worker: RunningWorker, guard: ReplayGuard | null, checkpointer: Checkpointer | null) {
+    this.#checkpointer = checkpointer;
     this.#guard = guard;
     this.#worker = worker;
     this.#delegation = new Delegation(worker);
@@ -60,6 +63,7 @@ export class Snapshots {
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
+    if (this.#guard?.isUnconfirmed === true) await this.#checkpointer?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
     // Full disks commit nothing until a snapshot has freed them.
@@ -161,9 +165,9 @@ export class Snapshots {
   /** Makes one attempt, and counts it if it fails. */
   async #counted(attempt: (storage: SnapshotStorage) => Promise<Snapshot>): Promise<Snapshot> {
     const index = this.#worker.driver.applied;
+    this.#guard?.checkMaySnapshot(); // not counted: nothing is wrong with the snapshots
     try {
       this.#check();
-      this.#guard?.checkMaySnapshot();
       const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
         const proven = await attempt(storage);
         this.#guard?.checkMaySnapshot(); // it may have later entries than were applied at first
@@ -278,7 +282,7 @@ class Delegation {
     const own = { workerId: options.workerId, digests: host.digests };
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
-        if (runsUserCode(host) && nodeMajorOf(status) !== NODE_MAJOR) return false;
+        if (!computesAlike(host, status)) return false;
         const findings = Object.values(status.services ?? {}).flatMap((service) => service.findings ?? []);
         if (findings.some(({ code, what }) => code === 'different-states' && what !== null)) return false;
         return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;

@@ -215,6 +215,19 @@ class Feed {
     yield* readClusterLog(this.#access, this.#scribes.addresses, reader.last, end);
   }
 
+  /** Checkpoints follow the last command. Null unless the snapshot shows that it covers no command from the entry `from` on. */
+  async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
+    const { since, signal } = this.#options;
+    const reader = new CommandReader(Number(since ?? 0));
+    try {
+      await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), false);
+    } catch (error) {
+      if (isScriptoriumError(error)) return null; // the archive or a newer snapshot may do
+      throw error;
+    }
+    return reader.lastCommandIndex < from ? { reader, replacement: null } : null;
+  }
+
   /** Null if the archive does not have the entry `from`, or cannot be read. */
   async #beginInArchive(url: string, from: Index): Promise<Beginning | null> {
     const { since, signal, archiveKeyFile: keyFile, clusterId } = this.#options;
@@ -273,6 +286,11 @@ class Feed {
       ({ id, timestampMillis }) => id.index >= earliest && (id.index < from || timestampMillis < Number(since ?? 0)),
     );
     if (before === undefined && earliest === 0) return { reader, replacement: null };
+    const oldest = snapshots.findLast(({ id }) => id.index >= earliest);
+    if (before === undefined && oldest !== undefined && from > 1) {
+      const caughtUp = await this.#beginAfter(oldest, scribes, from);
+      if (caughtUp !== null) return caughtUp;
+    }
     const url = furthest.status.configuration.archive?.url;
     // Who names no place wants a copy of the state, and a snapshot is the short way to that.
     const wantsCommands = from > 1 || this.#options.from !== undefined || since !== undefined;
@@ -338,6 +356,10 @@ class CommandReader {
 
   get last(): EntryId {
     return this.#last;
+  }
+
+  get lastCommandIndex(): Index {
+    return this.#runner.lastCommandIndex;
   }
 
   /** Reads as many blocks of the snapshot as it takes to know all sessions, or all of them. Resolves with these. */

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NAMED_LOGS } from '../../../../src/apps/logs/module.ts';
 import { type Batch, lastIndex } from '../../../../src/core/types.ts';
+import { readClusterLog } from '../../../../src/net/rpc/log-reader.ts';
 import { Client } from '../../../../src/node/client/client.ts';
 import { ScribeNode } from '../../../../src/node/scribe/node.ts';
 import { Archive } from '../../../../src/ops/archive/archive.ts';
@@ -16,22 +17,33 @@ import { withRestoredState } from '../../../../src/ops/operator/archive/restored
 import { verifyArchive } from '../../../../src/ops/operator/archive/verify.ts';
 import { withDirectoryHistory } from '../../../../src/ops/operator/control/log-source.ts';
 import { firstEntry, readClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
+import { until as waitFor } from '../../../../src/tools/cluster/until.ts';
 import { encodeSkipBatch } from '../../../../src/wire/batch/batch.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { listingOf } from '../../archive/listing.ts';
 import { archivedCluster, damage, FORMAT, filesOf, restore, startCluster } from './archived.ts';
 
-/** Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. */
+/**
+ * Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. The indexes
+ * `a` and `e` are those of the checkpoints after these commands, which would else come at any time.
+ */
 async function history(context: TestContext, key: ArchiveKey | null = null) {
   const old = await archivedCluster(context, key);
-  const a = await old.write('a');
+  const checkpointAfter = (index: number): Promise<number> =>
+    waitFor('a checkpoint', async () => {
+      const log = readClusterLog(old.where, old.where.scribes, undefined, { until: old.worker.status().appliedIndex });
+      for await (const { note, firstIndex } of log)
+        if (note?.kind === 'checkpoint' && note.index > index) return firstIndex;
+      return undefined;
+    });
+  const a = await checkpointAfter(await old.write('a'));
   await old.segment(a);
   await old.snapshot();
   const client = await Client.connect({ clusterId: old.where.clusterId, workers: [old.address] });
   const b = (await client.proposeBatch(['b', 'c', 'd'].map((text) => Buffer.from(text)))).firstIndex;
   await client.close();
   await old.segment(b);
-  const e = await old.write('e');
+  const e = await checkpointAfter(await old.write('e'));
   await old.segment(e);
   await old.snapshot();
   const f = await old.write('f');
