@@ -9,11 +9,21 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { canRun, ROOT, say } from './steps.mjs';
-import { isNamed, NAMES, onlyComputes, RUNS, startOrderOf, tierOf, usesRegistry } from './tiers.mjs';
+import { canRun, ROOT, run, say } from './steps.mjs';
+import {
+  isNamed,
+  mostlyWaits,
+  NAMES,
+  onlyComputes,
+  RUNS,
+  startOrderOf,
+  tierOf,
+  usesCodeCache,
+  usesRegistry,
+} from './tiers.mjs';
 
 /** Outside of a soak, a file that takes longer hangs. */
 const FILE_TIMEOUT_MILLIS = 900_000;
@@ -22,6 +32,8 @@ const IDLE_TIMEOUT_MILLIS = 3_600_000;
 /** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
+const CODE_CACHE = join(ROOT, 'scripts', 'code-cache');
+const TICKS_PER_SECOND = 100;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -54,13 +66,31 @@ function chooseFiles() {
     .sort((left, right) => startOrderOf(left) - startOrderOf(right));
 }
 
+const isCached = (file) => !isSoak && usesCodeCache(file);
+
+function environmentOf(file) {
+  const env = { ...process.env };
+  // With this variable, each of thousands of processes would spend a tenth of a second on certificates when it starts.
+  if (!usesRegistry(file)) env.NODE_EXTRA_CA_CERTS = undefined;
+  if (isCached(file)) env.NODE_OPTIONS = `${env.NODE_OPTIONS ?? ''} --require "${join(CODE_CACHE, 'preload.cjs')}"`;
+  return env;
+}
+
+let countedTicks = 0;
+
+/** The processor time of the children that have ended since the last call, with that of their own children. */
+function takeCpuSeconds() {
+  const [user, system] = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ').slice(13).map(Number);
+  const ticks = user + system - countedTicks;
+  countedTicks += ticks;
+  return ticks / TICKS_PER_SECOND;
+}
+
 /** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
 async function runFile(file, prefix) {
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
   const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
-  // With this variable, each of thousands of processes would spend a tenth of a second on certificates when it starts.
-  const env = usesRegistry(file) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-  const child = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(command, args, { cwd: ROOT, env: environmentOf(file), stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const pipes = [child.stdout, child.stderr];
   for (const pipe of pipes)
@@ -84,7 +114,8 @@ async function runFile(file, prefix) {
 
 function report(file, result, seconds) {
   for (const key of Object.keys(totals)) totals[key] += result[key];
-  console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${seconds.toFixed(1)} s`);
+  const times = `${seconds.toFixed(1)} s (CPU ${takeCpuSeconds().toFixed(1)} s)`;
+  console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${times}`);
   const lines = result.output.split('\n');
   // Each skipped test says why, so that nobody takes it for passed.
   const isShown = (line) => (values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
@@ -108,11 +139,18 @@ async function runSlot(queues, prefix = []) {
 
 if (isSoak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
 const files = chooseFiles();
+if (files.some(isCached)) run('caching the code', process.execPath, [join(CODE_CACHE, 'make.mjs')]);
+takeCpuSeconds();
+const waiting = files.filter(mostlyWaits);
 const computing = files.filter(onlyComputes);
-const queues = [files.filter((file) => !onlyComputes(file)), computing];
+const queues = [files.filter((file) => !onlyComputes(file) && !mostlyWaits(file)), waiting, computing];
 // Tests of real processes often wait, and that time goes to the simulator. A soak runs one at a time: its loads fill the machine.
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
-const slots = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : [])];
+const slots = [
+  [queues],
+  ...(isSoak ? [] : [[queues], [[waiting]]]),
+  ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : []),
+];
 await Promise.all(slots.map((slot) => runSlot(...slot)));
 for (const [file, text] of failures)
   console.log(`\n${file} failed:\n${text.slice(0, REPEATED_CHARACTERS / failures.size)}`);

@@ -112,11 +112,11 @@ export const RUNS = {
 /** The files that take longest start first, in this order, so that none of them runs alone in the end. */
 const LONGEST = ['native', 'model', 'tools/stress/stress', 'sim/system', 'e2e', 'crash', 'cli', 'tools', 'ops'];
 
-export const NAMES = [...Object.values(FILES).flat(), ...LONGEST];
-
 /** True if `name` is the test file `file`, with or without its ending, or a folder that contains it. */
 export const isNamed = (name, file) =>
   [file, file.replace(/\.test\.ts$/, '')].some((path) => `${path}/`.startsWith(`${name}/`));
+
+const isAmong = (names, file) => names.some((name) => isNamed(name, file));
 
 export function tierOf(file) {
   const [name] = Object.values(FILES)
@@ -128,10 +128,34 @@ export function tierOf(file) {
 
 /** Tests in virtual time or on disks in memory only compute, so no delay can fail them. */
 export const onlyComputes = (file) =>
-  ['model', 'native/mutants', 'native/native', 'native/sanitizers', 'sim', 'transcripts'].some((name) =>
-    isNamed(name, file),
-  );
+  isAmong(['model', 'native/mutants', 'native/native', 'native/sanitizers', 'sim', 'transcripts'], file);
+
+/** These spend most of their time waiting for real timers, so they run beside the others. */
+const WAITING = [
+  'net/links/conformance',
+  'net/rpc/log-reader',
+  'net/rpc/status-queries',
+  'node/client/far-away',
+  'node/client/leader-finder',
+  'node/scribe/objects',
+  'node/scribe/packs',
+  'node/worker/unfit-workers',
+  'ops/operator/troubles',
+];
+
+export const mostlyWaits = (file) => isAmong(WAITING, file);
+
+/** These check how the program is installed and started, or how much memory it takes. */
+const UNCACHED = ['cli/walkthroughs', 'e2e/big-logs', 'e2e/install'];
+
+/** True if the `scriptorium` processes of this file start from the cache of scripts/code-cache. */
+export const usesCodeCache = (file) =>
+  tierOf(file) === 'system' &&
+  isAmong(['apps/typed', 'cli', 'e2e', 'ops', 'tools/stress'], file) &&
+  !isAmong(UNCACHED, file);
 
 export const startOrderOf = (file) => [...LONGEST, file].findIndex((name) => isNamed(name, file));
 
-export const usesRegistry = (file) => ['e2e/install', 'platforms/traced'].some((name) => isNamed(name, file));
+export const usesRegistry = (file) => isAmong(['e2e/install', 'platforms/traced'], file);
+
+export const NAMES = [...Object.values(FILES).flat(), ...LONGEST, ...WAITING, ...UNCACHED];
