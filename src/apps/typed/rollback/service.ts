@@ -22,14 +22,14 @@ export function rollbackService(worker: WorkerContext): Service {
 /** All workers keep the same, so only the one that `leads` reports a loss. */
 export function rollbackStatus(kept: readonly KeptFigures[], leads = true): ServiceStatus {
   // The way back to a state leads through the calls of all later ones.
-  const ways = kept.map((state, position) => {
+  const totals = kept.map((state, position) => {
     const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);
     return { ...state, recorded: sum('recorded'), unrecorded: sum('unrecorded') };
   });
-  const lossy = leads ? ways.findLast(({ unrecorded }) => unrecorded > 0) : undefined;
+  const lossy = leads ? totals.findLast(({ unrecorded }) => unrecorded > 0) : undefined;
   return {
     figures: { kept },
-    lines: ways.map(describe),
+    lines: totals.map(describe),
     findings: [
       {
         code: 'lossy-rollback',
