@@ -9,12 +9,16 @@ import {
   MalformedValue,
   TAG,
 } from './format.ts';
-import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
+import { hasProperties, isIndex, isPrimitive, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
+import { Leaf, List, type Stored, Table } from './nodes.ts';
 import { nameAt, SHORT_TEXT, shortAsciiAt } from './text.ts';
 
 const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
 const FLOAT = new DataView(new ArrayBuffer(8));
 const MAX_INDEX = 2 ** 32 - 2;
+const CONTAINERS = new Map(
+  (['array', 'object', 'dictionary', 'map', 'set'] as const).map((kind) => [TAG[kind] as number, kind]),
+);
 
 /** Reads the value format, and accepts only what the writer would have written. Nothing it returns shares memory with the input. */
 export class ValueReader {
@@ -46,15 +50,45 @@ export class ValueReader {
     if (tag === TAG.date) return this.#date();
     if (tag === TAG.bytes) return new Uint8Array(this.#sized());
     if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
-    if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
-    const count = this.#count();
-    if (count > MAX_ENTRIES) throw malformed('too many entries');
+    const count = this.#entries(depth);
     if (tag === TAG.object) return this.#object({}, count, depth + 1);
     if (tag === TAG.dictionary) return this.#object(Object.create(null), count, depth + 1);
     if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
     const items: unknown[] = [];
     while (items.length < count) items.push(this.value(depth + 1));
     return items;
+  }
+
+  /** Like `value`, as the nodes of a store. A state that fills the memory leaves no space for a native copy of it. */
+  stored(depth = 0): Stored {
+    const kind = CONTAINERS.get(this.#tag());
+    if (kind === undefined) {
+      this.#at--;
+      const value = this.value(depth);
+      return isPrimitive(value) ? value : new Leaf(value as Date | Uint8Array);
+    }
+    const node = kind === 'array' ? new List() : new Table(kind);
+    for (let left = this.#entries(depth); left > 0; left--) {
+      const key = node instanceof Table ? this.#newKey(node) : undefined;
+      node.append(key, kind === 'set' ? undefined : this.stored(depth + 1));
+    }
+    return node;
+  }
+
+  #newKey(table: Table): Primitive {
+    const [tag, isName] = [this.#tag(), hasProperties(table.kind)];
+    const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
+    if (isName && typeof key !== 'string') throw malformed('a key that is no string');
+    if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
+    // Through an object, so that all tables share one string for a name, as they did before the snapshot.
+    return isName && !isIndex(key as string) ? Object.keys({ __proto__: null, [key as string]: 0 })[0] : key;
+  }
+
+  #entries(depth: number): number {
+    if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
+    const count = this.#count();
+    if (count > MAX_ENTRIES) throw malformed('too many entries');
+    return count;
   }
 
   #object(object: Record<string, unknown>, count: number, depth: number): object {

@@ -38,8 +38,9 @@ export class Store<State = unknown> {
 
   /** Throws `MalformedValue` unless `pieces` are those of one `snapshot()`. */
   static restore<State = unknown>(pieces: Iterable<Uint8Array>): Store<State> {
-    const { state, digest } = readSnapshot(pieces);
-    const store = new Store(state as State);
+    const { state, digest } = readSnapshot(pieces, 'stored');
+    const store = new Store(undefined as State);
+    store.#root = state as Stored;
     if (store.digest() !== digest) throw new MalformedValue('the content of the snapshot does not match its digest');
     return store;
   }
@@ -91,7 +92,7 @@ export class Store<State = unknown> {
 
   /** The whole state as new native objects, for code that rebuilds it, like a migration. */
   copy(): State {
-    return readSnapshot(this.snapshot()).state as State;
+    return readSnapshot(this.snapshot(), 'value').state as State;
   }
 
   /** 16 hexadecimal digits that depend on content and order alone, not on history. Takes constant time. */
@@ -149,10 +150,10 @@ function* writeSnapshot(root: Stored): Generator<Uint8Array> {
   if (writer.length > 0) yield writer.take();
 }
 
-function readSnapshot(pieces: Iterable<Uint8Array>): { state: unknown; digest: string } {
+function readSnapshot(pieces: Iterable<Uint8Array>, as: 'value' | 'stored'): { state: unknown; digest: string } {
   const reader = new ValueReader(new Uint8Array(), Infinity, pieces[Symbol.iterator]());
   reader.version();
-  const state = reader.value();
+  const state = reader[as]();
   const digest = reader.value();
   reader.end();
   if (typeof digest !== 'string') throw new MalformedValue('the snapshot does not end with a digest');

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
+import { Worker } from 'node:worker_threads';
 import { decodeOutcomes, encodeCalls, TYPED_COMMAND } from '../../../../src/apps/typed/format/calls.ts';
 import { decodeValue, encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
 import { defineMachine } from '../../../../src/machine.ts';
@@ -193,4 +195,12 @@ test('inside a machine, structuredClone copies a part of the state', () => {
     items: new Map([['tea', 1]]),
     since: new Date(5),
   });
+});
+
+test('a state that fills three quarters of the heap can be restored', async () => {
+  const source = `import('${new URL('../../../../src/apps/typed/values/index.js', import.meta.url)}').then(({ Store }) =>
+    Store.restore(require('node:worker_threads').workerData))`;
+  const workerData = [...new Store(Array.from({ length: 80_000 }, () => new Map([[0, 0]]))).snapshot()];
+  const resourceLimits = { maxOldGenerationSizeMb: 28, maxYoungGenerationSizeMb: 1 };
+  assert.deepEqual(await once(new Worker(source, { eval: true, workerData, resourceLimits }), 'exit'), [0]);
 });
