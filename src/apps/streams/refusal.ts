@@ -39,6 +39,7 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STATUS.indexTaken]: [412, 'the stream does not end where if-match expects it; read on, and decide again'],
   [STATUS.fenced]: [409, 'a writer has acquired this log, and only it may change it'],
   [STATUS.owned]: [409, 'only the state machine writes this log, which has its events; call one of its commands'],
+  [STATUS.onlyDeadLetters]: [409, 'this log takes only the dead letters of a consumer group; use another'],
   [STATUS.full]: [507, 'there are as many named logs as are allowed; delete some'],
   [STREAM_STATUS.closed]: [409, 'the stream is closed'],
   [STREAM_STATUS.differs]: [409, 'the stream exists with another type, expiry, retention, closure or source'],

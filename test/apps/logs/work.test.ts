@@ -219,6 +219,55 @@ test('a suspect waits for the handlers that run, and none begins beside it', asy
   assert.deepEqual(steps, [1, -1, 2, -2, 3, 4, -3, -4]);
 });
 
+test('silence over a last delivery brings no further one, unless that was also the first', async () => {
+  const { local, group } = await withJobs(2, { maxDeliveries: 2 });
+  for (const message of await group.receive({ max: 2 })) await message.release();
+  await group.receive({ max: 2 });
+  local.now += ACK_MILLIS;
+  assert.deepEqual([(await group.receive()).map(shown), await lettersOf(group)], [[], '1×2 2×2']);
+});
+
+test('a stop during an election takes back the count of a record that no handler has got', async () => {
+  const [{ group, connect }, stop] = [await withJobs(1), new AbortController()];
+  let failures = 2;
+  const stopped = connect({
+    afterWrite: (kind) => kind === GROUP_OPERATION.deliver && stop.abort(),
+    beforeWrite: () => stop.signal.aborted && failures-- > 0 && fail('NO_QUORUM'),
+  }).group('mail');
+  await stopped.consume({ signal: stop.signal }).next();
+  assert.deepEqual((await group.receive()).map(shown), ['1×1']);
+});
+
+test('a long handler that has outlasted an outage does not keep the others from beginning', async () => {
+  const { local, log, connect } = await withJobs(1, { ackMillis: 30 });
+  const seen = new Set<number>();
+  let isAway = false;
+  const group = connect({
+    beforeWrite: (kind) => isAway && kind === GROUP_OPERATION.renew && fail('NO_QUORUM'),
+    beforeRead: (kind) => (isAway &&= kind !== QUERY.read),
+  }).group('mail');
+  const handle = async ({ index }: Message): Promise<void> => {
+    if (seen.add(index).size > 1) return;
+    [isAway, local.now] = [true, local.now + 30];
+    await log.append(Buffer.from('job 2'));
+    await until(() => seen.has(2));
+  };
+  assert.deepEqual([await workOff(group, handle), await lettersOf(group)], ['1×1 2×1', '']);
+});
+
+test('work tells of an outcome that came too late, but not if the handler has recorded its own', async () => {
+  const { local, group } = await withJobs(3);
+  const [stop, told] = [new AbortController(), [] as string[]];
+  const handle = async (message: Message): Promise<unknown> => {
+    if (message.index < 3) return await (message.index === 1 ? message.ack() : message.release());
+    stop.abort();
+    local.now += ACK_MILLIS;
+    return await group.receive();
+  };
+  await group.work(handle, { signal: stop.signal, onError: (error, { index }) => told.push(`${index} ${error}`) });
+  assert.match(told.join(), /^3 .*the deadline had passed/);
+});
+
 test('work rejects when its group is deleted', async () => {
   const { group } = await withJobs(1);
   await assert.rejects(
@@ -231,7 +280,6 @@ test('dead letters go back once, to their group alone, also if their log has dro
   const { local, log, group } = await withJobs(3, { maxPending: 1 });
   const other = log.group('bill', { maxDeliveries: 1, deadLetter: 'failed' });
   await Promise.all([group, other].map((it) => workOff(it, () => fail('IO_ERROR'))));
-  await local.logs.log('failed').append(Buffer.from('no letter'));
   await log.truncatePrefix(2);
   assert.equal(await lettersOf(group), '1×1 2×1 3×1');
   const [one, two] = await Promise.all([group.retryDeadLetters(), group.retryDeadLetters()]);

@@ -1,11 +1,14 @@
 /** The protocol's own packages, which expect more of a server than the conformance suite does. */
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { stream } from '@durable-streams/client';
 import {
   appendSanitizedChunksToStream,
+  durableStreamConnection,
   ensureDurableChatSessionStream,
   materializeSnapshotFromDurableStream,
+  toDurableChatSessionResponse,
 } from '@durable-streams/tanstack-ai-transport';
 import { YjsProvider } from '@durable-streams/y-durable-streams';
 import { YjsServer } from '@durable-streams/y-durable-streams/server';
@@ -13,7 +16,7 @@ import { Doc } from 'yjs';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { localStreams } from './local-streams.ts';
 
-test('the client and the TanStack transport load all of a long chat', async (context) => {
+test('the client and the TanStack transport load all of a long chat, and get the next answer', async (context) => {
   const url = (await localStreams(context)).url('chat');
   const chat = await ensureDurableChatSessionStream({ writeUrl: url });
   for (let count = 0; count < 30; count++) {
@@ -26,6 +29,17 @@ test('the client and the TanStack transport load all of a long chat', async (con
   }
   assert.equal((await (await stream({ url, live: false })).json()).length, 90);
   assert.equal((await materializeSnapshotFromDurableStream({ readUrl: url })).messages.length, 30);
+
+  const leave = new AbortController();
+  const chunks = durableStreamConnection({ sendUrl: url }).subscribe(leave.signal)[Symbol.asyncIterator]();
+  try {
+    assert.equal((await chunks.next()).value.messages.length, 30);
+    const responseStream = Readable.from([{ messageId: 'next', type: 'TEXT_MESSAGE_CONTENT', delta: ' more' }]);
+    await toDurableChatSessionResponse({ stream: { writeUrl: url }, newMessages: [], responseStream, mode: 'await' });
+    assert.equal((await chunks.next()).value.delta, ' more');
+  } finally {
+    leave.abort();
+  }
 });
 
 test('a Yjs document opens whole after each compaction, and gets the next edit', async (context) => {

@@ -41,6 +41,8 @@ test('an event that does not match its declaration fails its command, with the l
     assert.match(running.call(name).join(), new RegExp(`^failed,.*${why}.*\\(events\\.test\\.[jt]s:\\d+\\)`));
   for (const event of [[undefined], { at: new Date(Number.NaN) }])
     assert.match(new Running(declaring({ ledger: z.unknown() })).call('pay', event).join(), /JSON cannot hold/);
+  const vectors = declaring({ ledger: z.number().transform((length) => new Float32Array(length)) });
+  assert.match(new Running(vectors).call('pay', 1).join(), /JSON cannot hold a value of type Float32Array/);
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(machineClient(running.service).logs));
   for (const name of methods) assert.throws(() => declaring({ [name]: 'bytes' }), /is taken/);
   assert.throws(() => declaring({ ledger: {} as never }), /must be a Standard Schema/);
@@ -76,6 +78,38 @@ test('a declared log is there before its first event, is written by nobody else,
   assert.deepEqual(seen, Array(6).fill(PAID));
 });
 
+test('nobody can slip an event in among the dead letters', async (context) => {
+  const { local, ask } = await localStreams(context, {}, till);
+  const { commands, logs } = machineClient<typeof till>(local.service);
+  const groupWith = (deadLetter: string) => logs.ledger.group('mail', { maxDeliveries: 1, deadLetter });
+  const [group, dead] = [groupWith('dead'), logs.log('dead')];
+  const forged = Buffer.from('{"log":"ledger","group":"mail","index":1,"deliveries":1,"json":{"cents":999}}');
+  const isGuarded = async (): Promise<void> => {
+    await assert.rejects(dead.append(forged), { code: 'FENCED', message: /dead letters/ });
+    assert.equal((await ask('POST', 'dead', JSON_TYPE, forged)).status, 409);
+  };
+  await ask('PUT', 'dead', JSON_TYPE, forged);
+  await commands.pay(5);
+  await (await group.receive())[0]!.release();
+  await isGuarded();
+  await group.receive();
+  await groupWith('other').create();
+  local.restart();
+  await isGuarded();
+  await logs.ledger.truncatePrefix(1);
+  assert.equal((await group.retryDeadLetters()).count, 1);
+  await dead.append(forged);
+  await groupWith('dead').create();
+  const [again] = await group.receive();
+  await again!.release();
+  await group.receive();
+  const seen = [again!.value];
+  for await (const { value } of group.deadLetters()) seen.push(value);
+  assert.deepEqual(seen, [PAID, PAID]);
+  await group.delete();
+  await dead.append(forged);
+});
+
 test('no reader gets the first event of an undeclared log in the type that the empty log had', async (context) => {
   const machine = declaring();
   const { local, ask, url } = await localStreams(context, {}, machine);
@@ -102,6 +136,8 @@ test('new code gets its logs at once, and is refused if they have another use', 
     return next;
   };
   for (const name of ['written', 'acquired']) assert.throws(() => deploy({ [name]: 'bytes' }), /a client has/);
+  await logIn(old, 'ledger').group('mail', { maxDeliveries: 1, deadLetter: 'dead' }).create();
+  assert.throws(() => deploy({ dead: 'bytes' }), /dead letters/);
   assert.throws(() => deploy({ ledger: 'bytes' }), /holds JSON/);
 
   const events = { fresh: z.number(), ledger: z.number() };

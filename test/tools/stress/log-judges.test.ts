@@ -86,7 +86,7 @@ describe('the judge of a consumer group', () => {
   });
 
   test('finds a delivery that two got', () => finds(/two consumers/, () => receive(judge(), 3, 2)));
-  test('finds a delivery too many', () => finds(/delivery 5 of 3/, () => receive(judge(), 3, 5)));
+  test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(judge(), 3, 4)));
   test('finds a forgotten acknowledgement', () => finds(/after it was acknowledged/, () => receive(judge(), 2, 2)));
   test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(judge(), 3, 1)));
   test('finds jobs out of order', () =>

@@ -53,13 +53,13 @@ export interface GroupOptions {
    */
   readonly maxPending?: number;
   /**
-   * After so many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too. If
-   * a consumer falls silent over the last one while it may have had other records, there is one more, alone.
+   * After so many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too. With 1,
+   * there is a second if a consumer falls silent over the first in `work` or in a batch: its handler may never have begun.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
   /**
-   * Name of the log that gets each exhausted record once. See `deadLetters`.
+   * Name of the log that gets each exhausted record once, and takes no other appends. See `deadLetters`.
    * @defaultValue none
    */
   readonly deadLetter?: string;
@@ -193,7 +193,7 @@ export class ConsumerGroup<Value = Uint8Array> {
         const messages = taken.filter((_, position) => areDelivered[position]).map(({ message }) => message);
         if (messages.length > 0 || taken.length === 0 || systemClock.now() >= end) return messages;
       } catch (error) {
-        await cancelAll(taken);
+        void cancelAll(taken); // it may have to wait for the cluster, and the caller has a deadline
         throw error;
       }
     }

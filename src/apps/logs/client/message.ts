@@ -1,5 +1,5 @@
 /** One delivery of a record to a consumer of a group. */
-import { checkArgument, optionsCheck, rules } from '../../../service.ts';
+import { checkArgument, isScriptoriumError, optionsCheck, rules } from '../../../service.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
 import type { Decoder } from './decoder.ts';
@@ -36,6 +36,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
   readonly #send: SendSettlement;
   readonly #decode: Decoder<Value>;
   #value: Value | undefined;
+  #mayBeSettled = false;
 
   /** @internal */
   constructor(record: LogRecord, deliveries: number, token: number, send: SendSettlement, decode: Decoder<Value>) {
@@ -53,6 +54,14 @@ export class Message<Value = Uint8Array> implements LogRecord {
   get value(): Value {
     this.#value ??= this.#decode(this.bytes);
     return this.#value;
+  }
+
+  /**
+   * Whether an `ack` or `release` has taken effect, or has lost its answer.
+   * @internal
+   */
+  get mayBeSettled(): boolean {
+    return this.#mayBeSettled;
   }
 
   /**
@@ -88,6 +97,14 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   async #settle(kind: Settle['kind'], millis: number): Promise<boolean> {
-    return (await this.#send({ kind, index: this.index, token: this.token, millis })) === 1;
+    const ends = kind !== GROUP_OPERATION.extend;
+    try {
+      const isDone = (await this.#send({ kind, index: this.index, token: this.token, millis })) === 1;
+      this.#mayBeSettled ||= ends && isDone;
+      return isDone;
+    } catch (error) {
+      this.#mayBeSettled ||= ends && isScriptoriumError(error) && error.outcome !== 'not-executed';
+      throw error;
+    }
   }
 }

@@ -19,6 +19,7 @@ export class Reservation {
   readonly isSuspect: boolean;
   readonly ackMillis: number;
   readonly #ask: (kind: Settle['kind']) => Promise<boolean>;
+  #mayBeCounted = false;
 
   constructor({ index, isSuspect }: Reserved, token: number, ackMillis: number, send: SendSettlement) {
     this.isSuspect = isSuspect;
@@ -32,6 +33,7 @@ export class Reservation {
    */
   async deliver(isShared: boolean): Promise<boolean> {
     const askedAt = systemClock.now();
+    this.#mayBeCounted = true;
     if (!(await this.#ask(isShared ? GROUP_OPERATION.deliverShared : GROUP_OPERATION.deliver))) return false;
     // An answer that a failover has held up may have used up the deadline.
     return systemClock.now() - askedAt < this.ackMillis / 2 || (await this.#ask(GROUP_OPERATION.renew));
@@ -46,19 +48,26 @@ export class Reservation {
     return false;
   }
 
-  /** Gives back a record that no handler has got, and takes back its count. If that fails, it comes back at its deadline. */
+  /**
+   * Gives back a record that no handler has got. If that fails, it comes back at its deadline. But a count would stay, so taking
+   * that back is tried for as long as the record is ours.
+   */
   async cancel(): Promise<void> {
-    await this.#ask(GROUP_OPERATION.cancel).catch(() => {});
+    const end = systemClock.now() + this.ackMillis;
+    const cancel = (): Promise<boolean> => this.#ask(GROUP_OPERATION.cancel);
+    await (this.#mayBeCounted ? retry(cancel, () => systemClock.now() > end) : cancel()).catch(() => {});
   }
 
-  /** Keeps the deadline away until the result is called, or somebody else has the record. */
-  keepAlive(): () => void {
+  /** Keeps the deadline away until the result is called, or somebody else has the record, which `onLost` is told. */
+  keepAlive(onLost?: () => void): () => void {
     let isEnded = false;
     const schedule = (): (() => void) =>
       systemClock.setTimer(this.ackMillis / RENEWALS_PER_DEADLINE, async () => {
         const renew = (): Promise<boolean> => this.#ask(GROUP_OPERATION.renew);
         const isHeld = await retry(renew, () => isEnded).catch(() => false);
-        if (isHeld && !isEnded) cancelTimer = schedule();
+        if (isEnded) return;
+        if (isHeld) cancelTimer = schedule();
+        else onLost?.();
       });
     let cancelTimer = schedule();
     return () => {

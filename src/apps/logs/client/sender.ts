@@ -205,6 +205,10 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
     const remedy = 'call a command that emits there, or use another log; a trim or a retention drops old events';
     return new ScriptoriumError('FENCED', `only the state machine writes ${name}, which has its events; ${remedy}`);
   }
+  if (status === STATUS.onlyDeadLetters) {
+    const remedy = 'use another log, or give the group another deadLetter and send its letters back';
+    return new ScriptoriumError('FENCED', `${log} takes only the dead letters of a consumer group; ${remedy}`);
+  }
   if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
   if (status === STREAM_STATUS.notJson)
     return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);

@@ -46,6 +46,10 @@ interface Source<Value> {
 }
 
 const MAX_BACKOFF_FACTOR = 64;
+const STOPPED = 'the work has stopped before the outcome of the handler was recorded, so the record may come again';
+const TOO_LATE =
+  'the outcome of the handler was not recorded: the deadline had passed, and the record was delivered again or given up; ' +
+  'raise ackMillis above the time for which the event loop is blocked or the cluster is away';
 
 const checkWorkOptions = optionsCheck<WorkOptions<never>>({
   concurrency: rules.integer(1, 1000),
@@ -89,16 +93,22 @@ export class WorkLoop<Value> {
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 
-  async #untilFewerThan(count: number): Promise<void> {
-    while (this.#running >= count)
+  async #untilFewerThan(count: number, givesUp = () => false): Promise<void> {
+    while (this.#running >= count && !givesUp())
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
   }
 
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    const endKeepAlive = taken.reservation.keepAlive();
-    await this.#untilFewerThan(1);
+    // After an outage, the silent consumer often lives and takes the record back. It may be this one.
+    let isLost = false;
+    const endKeepAlive = taken.reservation.keepAlive(() => {
+      isLost = true;
+      this.#wake();
+    });
+    await this.#untilFewerThan(1, () => isLost);
+    if (isLost) return;
     const run = (): Promise<void> => {
       endKeepAlive();
       return this.#runOne(taken);
@@ -140,9 +150,8 @@ export class WorkLoop<Value> {
     const end = systemClock.now() + ackMillis;
     const givesUp = (): boolean => this.#stopping.signal.aborted && systemClock.now() > end;
     const answer = await retry(call, givesUp).catch((error: unknown) => this.#fail(error));
-    if (typeof answer === 'boolean') return;
-    const what = 'the work has stopped before the outcome of the handler was recorded, so the record may come again';
-    await this.#report(new ScriptoriumError('ABORTED', what), message);
+    if (typeof answer !== 'boolean') await this.#report(new ScriptoriumError('ABORTED', STOPPED), message);
+    else if (!message.mayBeSettled) await this.#report(new ScriptoriumError('FENCED', TOO_LATE), message);
   }
 
   async #report(error: unknown, message: Message<Value>): Promise<void> {

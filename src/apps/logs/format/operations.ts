@@ -54,6 +54,8 @@ export const STATUS = {
   baseGone: 6,
   /** The log has the events of a state machine. */
   owned: 7,
+  /** A consumer group keeps its dead letters in the log. */
+  onlyDeadLetters: 8,
 } as const;
 
 /** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */

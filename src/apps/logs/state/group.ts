@@ -83,6 +83,12 @@ export class Group {
     return this.#letters;
   }
 
+  /** Whether what is appended to that log may come to lie among the letters that the group would send back. */
+  keepsLettersIn(name: string): boolean {
+    const { log, from, end } = this.#letters;
+    return name === this.settings.deadLetter || (name === log && from < end);
+  }
+
   /** Reserves up to `max` records, the oldest first, or one suspect. Returns whether there was any. */
   reserve(span: Span, max: number, reservation: number, nowMillis: number): boolean {
     if (this.#trimmed(span) > 0) return false;
@@ -127,7 +133,8 @@ export class Group {
         break;
       case GROUP_OPERATION.deliver:
       case GROUP_OPERATION.deliverShared: {
-        const isExcused = kind === GROUP_OPERATION.deliverShared && !record.isSuspect;
+        // A neighbour may kill the consumer before this handler begins, and no dead letter must be one that never ran.
+        const isExcused = kind === GROUP_OPERATION.deliverShared && record.deliveries === 0;
         if (!isDelivered)
           Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0, isExcused });
         record.dueMillis = nowMillis + millis;
@@ -292,7 +299,8 @@ export class Group {
     const { id: logId, records } = this.#logs.at(log);
     const isSame = logId === this.#letters.logId;
     if (!isSame) for (const index of this.#sentBack.keys()) this.#sentBack.set(index, 0);
-    this.#letters = { log, logId, from: isSame ? this.#letters.from : records.nextIndex - 1, end: records.nextIndex };
+    const { from, end } = this.#letters;
+    this.#letters = { log, logId, from: isSame && from < end ? from : records.nextIndex - 1, end: records.nextIndex };
   }
 
   #locate({ firstIndex }: Span, index: number): Located {

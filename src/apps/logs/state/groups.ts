@@ -24,7 +24,7 @@ import {
   RESERVED_QUERY,
 } from '../format/groups.ts';
 import { NAME, NAMES } from '../format/names.ts';
-import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
+import { type Answer, STATUS } from '../format/operations.ts';
 import { Group, type Span } from './group.ts';
 
 /** What groups need of the table of logs. */
@@ -37,7 +37,7 @@ interface Logs {
     readonly isOwned: boolean;
     readonly records: Span;
   };
-  apply(operation: Operation, context: EntryContext): Answer;
+  appendDeadLetter(name: string, records: NewRecords, context: EntryContext): boolean;
 }
 
 const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
@@ -51,6 +51,8 @@ const MAX_SHOWN = 20;
 export class Groups {
   readonly #logs: Logs;
   readonly #byLog = new Map<string, Group[]>();
+  /** An index for `keepLettersIn`: the groups that have used a log for dead letters. Null if it must be made anew. */
+  #byLetterLog: Map<string, Set<Group>> | null = null;
   #reserved = 0;
   /** The newest id or token. */
   #lastNumber = 0;
@@ -84,6 +86,22 @@ export class Groups {
       default:
         return done(Number(group.settle(operation, context.timestampMillis)));
     }
+  }
+
+  /** Such a log takes no other records: whoever may write to it could else have a group run a job that its log never had. */
+  keepLettersIn(name: string): boolean {
+    if (this.#byLog.size === 0) return false;
+    this.#byLetterLog ??= this.#indexLetterLogs();
+    const groups = this.#byLetterLog.get(name);
+    return groups !== undefined && [...groups].some((group) => group.keepsLettersIn(name));
+  }
+
+  #indexLetterLogs(): Map<string, Set<Group>> {
+    const index = new Map<string, Set<Group>>();
+    for (const group of [...this.#byLog.values()].flat())
+      for (const name of [group.settings.deadLetter, group.letters.log])
+        index.set(name, (index.get(name) ?? new Set<Group>()).add(group));
+    return index;
   }
 
   /** A log takes its groups with it. */
@@ -173,6 +191,7 @@ export class Groups {
     const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
     if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
     if (found !== undefined) {
+      if (settings.deadLetter !== old.deadLetter) this.#byLetterLog = null;
       found.settings = settings;
       this.#reserved += needed;
       return done(found.id);
@@ -189,9 +208,7 @@ export class Groups {
 
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
     const [{ log, index }, { deadLetter }] = [operation, group.settings];
-    const append = (records: NewRecords): boolean =>
-      this.#logs.apply({ kind: OPERATION.append, log: deadLetter, fence: 0, at: 0, cursor: null, records }, context)
-        .status === STATUS.done;
+    const append = (records: NewRecords): boolean => this.#logs.appendDeadLetter(deadLetter, records, context);
     let details: number[] = [];
     const isMoved = group.moveDeadLetter(index, context.timestampMillis, 'records' in operation, (deliveries) => {
       if ('records' in operation) return append(operation.records);
@@ -214,12 +231,14 @@ export class Groups {
   #add(log: string, group: Group): void {
     this.#byLog.set(log, [...(this.#byLog.get(log) ?? []), group]);
     this.#reserved += reservedBy(group.settings);
+    this.#byLetterLog = null;
   }
 
   #remove(log: string, isMeant: (group: Group) => boolean): void {
     const groups = this.#byLog.get(log) ?? [];
     for (const { settings } of groups.filter(isMeant)) this.#reserved -= reservedBy(settings);
     const left = groups.filter((group) => !isMeant(group));
+    if (left.length < groups.length) this.#byLetterLog = null;
     if (left.length === 0) this.#byLog.delete(log);
     else this.#byLog.set(log, left);
   }

@@ -41,6 +41,7 @@ export interface StreamLogs {
   at(name: string): Log;
   /** Whether expiry is held after a restore. */
   isHeld(): boolean;
+  isForDeadLetters(name: string): boolean;
   /** Whether there may be one more log. */
   admits(): boolean;
   /** Whether memory has room for the records that a fork copies. */
@@ -267,6 +268,7 @@ export class Streams {
       return STATUS.indexTaken;
     if (log.isClosed) return STATUS.done;
     if (log.fence !== 0) return STATUS.fenced;
+    if (!onlyCloses && this.#logs.isForDeadLetters(operation.log)) return STATUS.onlyDeadLetters;
     if (!onlyCloses && operation.mediaType !== (stream?.mediaType ?? DEFAULT_SETTINGS.contentType))
       return STREAM_STATUS.otherType;
     if (streamSequence !== '' && streamSequence <= (stream?.sequence ?? '')) return STREAM_STATUS.sequenceRegressed;

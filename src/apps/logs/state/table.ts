@@ -67,6 +67,7 @@ export class LogTable {
   readonly streams = new Streams({
     at: (name) => this.at(name),
     isHeld: () => this.#isHeld,
+    isForDeadLetters: (name) => this.groups.keepLettersIn(name),
     admits: () => this.admits(1),
     admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
@@ -160,6 +161,13 @@ export class LogTable {
     this.#store(log, records, context.timestampMillis);
   }
 
+  /** Returns false if the log refuses it. */
+  appendDeadLetter(log: string, records: NewRecords, context: EntryContext): boolean {
+    this.#begin(log, context);
+    const append = { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records };
+    return this.at(log).fence === 0 && this.#append(append, context.timestampMillis).status === STATUS.done;
+  }
+
   /** Comes before every change. */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
@@ -185,6 +193,7 @@ export class LogTable {
     }
     switch (operation.kind) {
       case OPERATION.append:
+        if (this.groups.keepLettersIn(operation.log)) return { status: STATUS.onlyDeadLetters, value: 0 };
         return this.#append(operation, timestampMillis);
       case OPERATION.acquire:
         return this.#acquire(operation.log, index);

@@ -53,6 +53,8 @@ export class Events {
   #conflictOf(name: string, wantsJson: boolean): string | null {
     const { id, isOwned, isClosed, fence, records } = this.#table.at(name);
     const isUsed = records.nextIndex > 1;
+    if (!isOwned && this.#table.groups.keepLettersIn(name))
+      return `events.${name}: a consumer group keeps its dead letters in that log; choose another name`;
     if (!isOwned && (isUsed || isClosed || fence !== 0))
       return `events.${name}: a client has written, closed or acquired that log; delete it, or choose another name`;
     if (isUsed && this.#table.streams.isJson(id) !== wantsJson)
@@ -159,6 +161,7 @@ function lostKindOf(value: unknown): string | null {
   if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
   if (['bigint', 'function', 'symbol'].includes(typeof value)) return `a ${typeof value}`;
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
+  if (ArrayBuffer.isView(value)) return `a value of type ${value.constructor.name}`;
   const lost = [Map, Set, Uint8Array, ArrayBuffer, Error, RegExp, Promise].find((type) => value instanceof type);
   return lost === undefined ? null : `a value of type ${lost.name}`;
 }

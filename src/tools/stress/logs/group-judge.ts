@@ -83,8 +83,7 @@ export class GroupJudge {
 
   #deliver(index: number, number: number, began: number): void {
     const { received, end } = this.#job(index);
-    // If the last delivery was shared with other jobs and ended in silence, there is one more.
-    if (number > this.#maxDeliveries + 1) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);
+    if (number > this.#maxDeliveries) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);
     if (received.has(number)) fail(index, `doubled: two consumers got delivery ${number}`);
     if (end !== null && (end.at < began || end.deliveries < number))
       fail(index, `doubled: delivered after it was ${end.how}`);

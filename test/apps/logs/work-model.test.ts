@@ -1,0 +1,170 @@
+/**
+ * Consumers run `work` in simulated time, over a network that delays and loses. They are stopped and started, the state machine
+ * restarts from snapshots, and what is done is trimmed. A seed decides everything.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { Message } from '../../../src/apps/logs/client/message.ts';
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { pause, ScriptoriumError, systemClock } from '../../../src/service.ts';
+import { Random } from '../../../src/tools/stress/random.ts';
+import { LocalLogs } from './local-logs.ts';
+
+const SEEDS = Number(process.env.SEEDS ?? 3);
+const JOBS = 15;
+const ACK_MILLIS = 30_000;
+const LONGEST_RUN_MILLIS = 1000 * ACK_MILLIS;
+
+/** Each has the faults of those before it. */
+const FAULTS = ['clean stops', 'jobs that kill', 'crashes and long outages'] as const;
+
+interface Job {
+  kind: 'good' | 'throws' | 'kills';
+  /** The `deliveries` that handlers have got. */
+  seen: number[];
+  successes: number;
+}
+
+class Run {
+  readonly local = new LocalLogs();
+  readonly #log = this.local.logs.log('jobs');
+  readonly #group = this.#log.group('mail');
+  readonly #random: Random;
+  readonly #faults: (typeof FAULTS)[number];
+  readonly #maxDeliveries: number;
+  readonly #jobs: Job[];
+  #awayUntil = 0;
+  #isDone = false;
+
+  constructor(seed: number, faults: (typeof FAULTS)[number]) {
+    this.#random = new Random(seed);
+    this.#faults = faults;
+    this.#maxDeliveries = 1 + (seed % 3);
+    const kinds = ['good', 'good', 'good', 'throws', faults === 'clean stops' ? 'good' : 'kills'] as const;
+    this.#jobs = Array.from({ length: JOBS }, () => ({ kind: this.#random.pick(kinds), seen: [], successes: 0 }));
+  }
+
+  get #isRough(): boolean {
+    return this.#faults === 'crashes and long outages';
+  }
+
+  async run(): Promise<void> {
+    await this.#log.appendBatch(this.#jobs.map((_, position) => Buffer.from(`job ${position + 1}`)));
+    const settings = { ackMillis: ACK_MILLIS, maxDeliveries: this.#maxDeliveries, deadLetter: 'failed' };
+    await this.#log.group('mail', { ...settings, maxPending: this.#random.pick([3, 100]) }).create();
+    for (let dead = await this.#workOff(); dead.length > 0; dead = await this.#workOff()) {
+      for (const job of dead) Object.assign(job, { kind: 'good', seen: [] });
+      assert.equal((await this.#group.retryDeadLetters()).count, dead.length);
+    }
+  }
+
+  /** Resolves with the dead letters. */
+  async #workOff(): Promise<Job[]> {
+    this.#isDone = false;
+    const consumer = async (): Promise<void> => {
+      while (!this.#isDone) await this.#runProcess();
+    };
+    await Promise.all([consumer(), consumer(), this.#disturb()]);
+    const dead: Job[] = [];
+    for await (const { index } of this.#group.deadLetters()) dead.push(this.#jobs[index - 1]!);
+    for (const job of this.#jobs) this.#judge(job, dead.filter((other) => other === job).length);
+    return dead;
+  }
+
+  #judge(job: Job, letters: number): void {
+    const { kind, seen, successes } = job;
+    const demand = (holds: boolean, what: string) => assert.ok(holds, `${what}: ${JSON.stringify(job)}`);
+    demand(letters === 1 || (letters === 0 && successes > 0), 'lost, or a dead letter twice');
+    demand(new Set(seen).size === seen.length, 'a delivery was handled twice');
+    demand(Math.max(...seen) <= Math.max(2, this.#maxDeliveries), 'a delivery too many');
+    if (this.#isRough) return;
+    demand(seen.length > 0 && (kind !== 'good' || letters === 0), 'a dead letter without a fault of its own');
+    if (this.#faults !== 'clean stops') return;
+    const count = kind === 'good' ? 1 : this.#maxDeliveries;
+    demand(seen.length === count && seen.at(-1) === count, 'the count is not that of the handlers');
+  }
+
+  async #disturb(): Promise<void> {
+    while (!this.#isDone) {
+      await pause(this.#random.integer(0, ACK_MILLIS / 2));
+      if (this.#random.chance(0.3)) this.local.restart();
+      if (this.#isRough && this.#random.chance(0.05)) this.#awayUntil = this.local.now + 1.5 * ACK_MILLIS;
+      const { floor, lag } = (await this.#group.status())!;
+      await this.#log.truncatePrefix(floor);
+      this.#isDone = lag === 0;
+    }
+  }
+
+  async #runProcess(): Promise<void> {
+    const [random, stop, { service }] = [this.#random, new AbortController(), this.local];
+    const concurrency = random.integer(1, 5);
+    let [isDead, running] = [false, 0];
+    const travel = async (): Promise<void> => {
+      await pause(random.integer(0, 100));
+      if (this.#isDone || random.chance(0.02)) stop.abort();
+      isDead ||= this.#isRough && random.chance(0.01);
+      if (isDead) throw new ScriptoriumError('CLOSED', 'the process is dead');
+      if (this.local.now < this.#awayUntil || random.chance(0.1))
+        throw new ScriptoriumError('DEADLINE_EXCEEDED', 'lost');
+    };
+    const remote = <Answer>(call: () => Promise<Answer>): Promise<Answer> =>
+      travel().then(() => call().finally(travel));
+    const logs = new NamedLogs({
+      ...service,
+      read: (query, options) => remote(() => service.read(query, options)),
+      propose: (command, options) => remote(() => service.propose(command, options)),
+    });
+    const handle = async ({ index, deliveries, bytes }: Message): Promise<void> => {
+      if (isDead) return;
+      const job = this.#jobs[index - 1]!;
+      assert.equal(`${Buffer.from(bytes)}`, `job ${index}`);
+      assert.ok(++running <= concurrency);
+      job.seen.push(deliveries);
+      if (random.chance(0.7)) await pause(random.integer(0, random.chance(0.1) ? 2 * ACK_MILLIS : 2000));
+      running--;
+      isDead ||= job.kind === 'kills';
+      if (job.kind === 'throws') throw new Error('the job has failed');
+      if (!isDead) job.successes++;
+    };
+    const onError = (error: unknown) => assert.ifError(error instanceof assert.AssertionError ? error : null);
+    await logs.log('jobs').group('mail').work(handle, { concurrency, onError, signal: stop.signal });
+  }
+}
+
+/** Whenever nothing else is left to do, the time leaps to the next timer. */
+async function simulate(create: () => Run): Promise<void> {
+  const [real, timers] = [{ ...systemClock }, new Set<{ at: number; callback: () => void }>()];
+  let [now, hasEnded] = [1000, false];
+  systemClock.now = () => now;
+  systemClock.setTimer = (millis, callback) => {
+    const timer = { at: now + Math.ceil(millis), callback };
+    timers.add(timer);
+    return () => timers.delete(timer);
+  };
+  try {
+    const run = create();
+    const ended = run.run().finally(() => {
+      hasEnded = true;
+    });
+    ended.catch(() => {});
+    for (await turn(); !hasEnded; await turn()) {
+      const [next] = [...timers].sort((one, other) => one.at - other.at);
+      assert.ok(next !== undefined && now < LONGEST_RUN_MILLIS, 'the group is stuck');
+      timers.delete(next);
+      [now, run.local.now] = [next.at, next.at];
+      next.callback();
+    }
+    await ended;
+  } finally {
+    Object.assign(systemClock, real);
+  }
+}
+
+for (const faults of FAULTS)
+  test(`work loses no job and keeps count through ${faults}`, async () => {
+    for (let seed = 1; seed <= SEEDS; seed++)
+      await simulate(() => new Run(seed, faults)).catch((cause) => {
+        throw new Error(`seed ${seed}: ${cause}`, { cause });
+      });
+  });
