@@ -35,3 +35,18 @@ test('a scribe that left the cluster is forgotten', () => {
   for (let at = 0; at < 121; at += 1) delays.sample();
   assert.deepEqual(delays.mediansOf('scribe:a'), []);
 });
+
+test('an entry that was not timed, such as a checkpoint, does not count from the write before it', () => {
+  const delays = new ScribeDelays();
+  delays.sent(1, 0);
+  delays.heard('scribe:a', 1, 0.01);
+  delays.sample();
+  delays.heard('scribe:a', 2, 1000);
+  delays.heard('scribe:forgotten', 2, 1000);
+  delays.sample();
+  delays.sent(3, 2000);
+  delays.heard('scribe:a', 4, 2000.0101);
+  delays.sample();
+  assert.deepEqual(delays.mediansOf('scribe:a'), [10, 0, 10]);
+  assert.deepEqual(delays.mediansOf('scribe:forgotten'), []);
+});

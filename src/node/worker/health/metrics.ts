@@ -123,11 +123,14 @@ export class ScribeDelays {
   heard(key: PeerKey, durable: Index, now: number): void {
     const scribe = this.#scribes.get(key) ?? this.#add(key);
     if (durable <= scribe.durable) return;
+    const firstNew = scribe.durable === 0 ? durable : scribe.durable + 1;
     scribe.durable = durable;
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    if (at >= 0) scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
+    // Checkpoints, packs and the like are not timed, and the batch before one may be of any age.
+    if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
+    scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }
 
   /** The worker leads no more, or anew: its batches may get other places in the log. */
