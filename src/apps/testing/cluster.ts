@@ -55,7 +55,7 @@ export interface TestClock {
   /**
    * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each fires
    * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time. Services whose
-   * `wakeAt` has come are woken at the end, and not waited for.
+   * `wakeAt` has come, and consumers whose records are due, are woken at the end, and not waited for.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries; COMMAND_FAILED,
    * with its error, if a timer has thrown since the last call. The clock then stays where it has come to, and can go on.

@@ -123,6 +123,11 @@ export interface WorkerContext {
   leaderIncarnation(): string | null;
   /** The timestamp that a new entry would get, in milliseconds since 1970. It never goes back. */
   loggedMillis(): number;
+  /**
+   * A timer for waiting on `loggedMillis` at any worker, where `wakeAt` is for the leader. It also fires when a test advances the
+   * clock, so look at the time again. Returns the function that cancels it.
+   */
+  setLoggedTimer(millis: number, callback: () => void): () => void;
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /** The newest members and settings of the cluster that this worker knows. */

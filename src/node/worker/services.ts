@@ -332,6 +332,7 @@ export class Services {
       isLeader: () => driver.core.role === 'leader',
       leaderIncarnation: () => driver.clusterView.leader?.incarnation ?? null,
       loggedMillis: () => options.loggedClock.now(),
+      setLoggedTimer: options.loggedClock.setTimer,
       memory: () => host.memory,
       configuration,
       changeConfiguration: async (change) => {

@@ -8,6 +8,7 @@ import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
 import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
@@ -68,6 +69,7 @@ export class LocalLogs {
       packing: packingOf(undefined),
       isLeader: () => false,
       loggedMillis: () => this.now,
+      setLoggedTimer: systemClock.setTimer,
       logger: silentLogger,
       signal: new AbortController().signal,
     };

@@ -27,7 +27,7 @@ test('the ledger has at most 90 lines, and no cast', () => {
   assert.doesNotMatch(source, /\b(as|any)\b|[\w)\]]!(?!=)|@ts-/);
 });
 
-test('a hold expires unless it is captured, and the events tell it', async () => {
+test('a hold expires unless it is captured, the events tell it, and a delayed mail comes again', async () => {
   await using cluster = await testCluster(ledger);
   const { commands, queries, logs } = cluster.client;
   await commands.deposit({ account: 'ada', cents: 100 });
@@ -41,6 +41,14 @@ test('a hold expires unless it is captured, and the events tell it', async () =>
   const events = [];
   for await (const { value } of logs.ledger.read()) events.push(`${value.kind} ${value.cents}`);
   assert.deepEqual(events, ['deposited 100', 'held 60', 'held 30', 'captured 30', 'expired 60']);
+
+  const mail = logs.ledger.group('mail', { maxPending: 1 });
+  const [first] = await mail.receive();
+  await first!.release({ delayMillis: 3_600_000 });
+  const waiting = mail.receive({ waitMillis: 5000 });
+  await commands.deposit({ account: 'bob', cents: 1 }); // meanwhile, the consumer begins to wait
+  await cluster.clock.advance(3_600_000);
+  assert.equal((await waiting)[0]?.deliveries, 2, 'the clock wakes a consumer');
 });
 
 test('the server feeds a browser, repeats a mail that has failed, and stops in good order', {

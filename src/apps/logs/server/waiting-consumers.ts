@@ -32,7 +32,7 @@ export class WaitingConsumers {
   constructor(host: LogHost, waiters: Waiters) {
     this.#host = host;
     this.#waiters = waiters;
-    this.#clock = { ...systemClock, loggedMillis: host.loggedMillis };
+    this.#clock = { ...systemClock, setTimer: host.setLoggedTimer, loggedMillis: host.loggedMillis };
   }
 
   /** Resolves with an encoded `Offer`, which offers nothing if the time is up. */
