@@ -66,6 +66,10 @@ test(
       assert.deepEqual(await page.locator('#services td').allTextContents(), [MARKUP, '1 KiB']);
       assert.equal(await page.locator('canvas').count(), 3);
       assert.equal(await page.locator('img').count(), 0);
+
+      await page.setViewportSize({ width: 390, height: 700 });
+      const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.figure')].map((it) => it.offsetTop)");
+      assert.equal(tops[0], tops[1], 'a phone shows two figures in a row');
     });
   },
 );
