@@ -54,6 +54,16 @@ function withMeantFlag(error: CommanderError, command: Command): Error {
   return badOption(`${fullNameOf(command)} has no ${given}; use --${dashed(meant)}: ${option.description}`);
 }
 
+/** Commander gives only the name of a missing argument, such as `to`. */
+function withMeaning(error: CommanderError, command: Command): Error {
+  const name = command.operands?.find((operand) => error.message.includes(`'${dashed(operand)}'`));
+  if (name === undefined) return error;
+  const meaning = command.options[name]!.description.replace(/\.$/, '');
+  return badOption(
+    `${fullNameOf(command)} needs <${dashed(name)}>: ${meaning}; for example: ${examplesOf(command)[0]}`,
+  );
+}
+
 function addCommand(parent: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): CommanderCommand {
   const { options, operands: needed = [], optionalOperand } = command;
   const operands = optionalOperand === undefined ? needed : [...needed, optionalOperand];
@@ -63,7 +73,7 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
     .allowExcessArguments(false)
     .addHelpText('after', examplesHelp([command]))
     .exitOverride((error) => {
-      throw withMeantFlag(error, command);
+      throw error.code === 'commander.missingArgument' ? withMeaning(error, command) : withMeantFlag(error, command);
     });
   for (const name of operands)
     added.argument(name === optionalOperand ? `[${dashed(name)}]` : `<${dashed(name)}>`, options[name]!.description);

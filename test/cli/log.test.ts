@@ -80,7 +80,7 @@ test('dead letters are listed and sent back', async () => {
     await (await group.receive())[0]?.release();
     await group.receive();
     const { stdout } = await shell('log dead-letters numbers last; log retry numbers last');
-    assert.equal(stdout, '{"index":100000,"deliveries":1,"text":"100000"}\nsent 1 dead letter back to last\n');
+    assert.equal(stdout, '{"index":100000,"deliveries":1,"text":"100000"}\nsent 1 dead letter back to group last\n');
     assert.equal((await group.receive())[0]?.index, 100_000);
   });
 });

@@ -86,6 +86,7 @@ describe('usage', () => {
       /^cannot make \/proc\/none/,
     ],
     ['members without what to do', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
+    ['a missing argument', ['rollback'], /^rollback needs <to>: .*version.*; for example: scriptorium rollback \d/i],
     ['a misspelt thing to do', ['members', 'lsit'], /^members needs one of .*, not lsit$/],
     [
       'a scribe that nobody could find',

@@ -65,7 +65,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     await until('some answers', () => (answers.length > CALLERS ? true : undefined));
 
     for (const [name, reason] of [
-      ['tally-refusing.js', /the new code cannot take over: \d+ is too much for me/],
+      ['tally-refusing.js', /copy of the state: the new code cannot take over: \d+ is too much for me/],
       ['tally-mute.js', /I keep it/],
       ['tally-dying.js', /died at index/],
     ] as const)

@@ -133,7 +133,7 @@ function describeLogs(logs: LogsStatus): string {
 
 function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused }: GroupFigures): string {
   const parts = [`lag ${formatCount(lag)}`, `${formatCount(pending)} pending`];
-  if (deadLetters > 0) parts.push(formatCounted(deadLetters, 'dead letter'));
+  if (deadLetters > 0) parts.push(`${formatCounted(deadLetters, 'dead letter')} so far`);
   if (refused > 0) parts.push(`${formatCount(refused)} refused by the dead-letter log`);
   if (trimmed > 0) parts.push(`STOPPED: ${formatCount(trimmed)} trimmed under it; call skipTrimmed()`);
   return `group ${name} of ${log}: ${parts.join(', ')}`;

@@ -37,7 +37,8 @@ export class Census {
       if (this.#filled.has(name) || initial.#empty.has(name)) continue;
       if (before.#empty.has(name) && !before.#filled.has(name)) continue;
       if (gone === undefined && !initial.#filled.has(name)) continue;
-      const loss = gone === undefined ? '`state()` gives it a value' : `no value of ${gone} is left`;
+      const lost = before.#filled.has(name) ? name : gone;
+      const loss = lost === undefined ? '`state()` gives it a value' : `no value of ${lost} is left`;
       return `${path} is undefined, like every ${name}, and ${loss}; ${remedy}, or if this is meant, leave it out or use null`;
     }
     return null;

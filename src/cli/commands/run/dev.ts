@@ -1,6 +1,7 @@
 /** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
 
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -90,7 +91,7 @@ const flag = (name: string, value: number | string | undefined): readonly string
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
-  { sentinelName, httpTokens }: Settings<typeof options>,
+  { dir, machine, sentinelName, httpTokens }: Settings<typeof options>,
 ): void {
   print(`cluster ${clusterId} is ready`);
   print(
@@ -109,10 +110,15 @@ function printReady(
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
   const http = workers[0]?.http;
   const token = httpTokens === undefined ? '' : ' -H "authorization: Bearer $TOKEN"';
-  if (http) print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
+  if (http && machine !== 'scriptorium/logs') {
+    print(`\n  npx scriptorium state --cluster ${clusterFile}`);
+    print(`  events: http://${http}/v1/stream/LOG?offset=-1&live=sse`);
+  } else if (http)
+    print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
+  print(`  what the servers log: ${join(dir, 'logs')}`);
   print(`  dashboard: http://${workers[0]?.admin}/`);
 }
 

@@ -334,7 +334,7 @@ const retry = defineCommand({
       const retried = await (await existing(logs, settings.log!)).group(settings.group!).retryDeadLetters();
       const rest = retried.hasMore ? '; more are left: repeat this when the group has worked on those that wait' : '';
       if (settings.json) printJson(retried);
-      else print(`sent ${formatCounted(retried.count, 'dead letter')} back to ${settings.group}${rest}`);
+      else print(`sent ${formatCounted(retried.count, 'dead letter')} back to group ${settings.group}${rest}`);
     }),
 });
 

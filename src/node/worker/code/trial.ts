@@ -225,8 +225,9 @@ const blameOldCode =
   };
 
 function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
-  const remedy = 'nothing has changed; correct it, or start the workers with the code that runs';
-  const message = `${file} has failed on a copy of the state: ${cause.message}; ${remedy}`;
+  // Code that throws as it takes over ends only the thread of the copy, which should alarm nobody.
+  const why = cause.message.replace(/^the state machine thread died in swap: (?=the new code)/, '');
+  const message = `${file} has failed on a copy of the state: ${why}; nothing has changed`;
   return new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed', cause });
 }
 

@@ -74,7 +74,8 @@ export class Reloader {
   #isSaved = false;
   #isBusy = false;
   #isStopped = false;
-  #hasFailed = false;
+  /** Code was swapped or has failed since the last `taken`. */
+  #owesReport = false;
 
   /** Compares at once: the files may have changed while the cluster was down, even back to code that a swap has replaced. */
   constructor(contacts: Contacts, path: string, listener: ReloadListener) {
@@ -101,7 +102,7 @@ export class Reloader {
       await this.#reload().catch((error: unknown) => {
         // After another save, the failure is about files that are gone, or that were half written.
         if (this.#isSaved || this.#isStopped) return;
-        this.#hasFailed = true;
+        this.#owesReport = true;
         this.#listener.failed(error);
       });
     }
@@ -117,7 +118,10 @@ export class Reloader {
     const { own } = await CodeLibrary.open({ module: pathToFileURL(this.#path) }, (path) => watcher.add(path));
     const isNew = (await findLeader(this.#contacts)).status.code !== own.hash;
     if (isNew) await swapCode(this.#contacts, own);
-    if (isNew || this.#hasFailed) this.#listener.taken();
-    this.#hasFailed = false;
+    this.#owesReport ||= isNew;
+    // After another save, what serves may not be what is saved.
+    if (this.#isSaved || !this.#owesReport) return;
+    this.#owesReport = false;
+    this.#listener.taken();
   }
 }

@@ -107,9 +107,13 @@ async function ask(
 ): Promise<SwapPreview | undefined> {
   const worker = await connectTo(address, access);
   try {
-    const answer = await worker.request((request) =>
-      encodeRequest({ kind: 'swap', request, step, code, ...(query && { query }) }),
-    );
+    const answer = await worker
+      .request((request) => encodeRequest({ kind: 'swap', request, step, code, ...(query && { query }) }))
+      .catch((cause: unknown) => {
+        if (step !== 'try' || !isScriptoriumError(cause) || cause.code !== 'CONNECTION_LOST') throw cause;
+        const message = `the worker at ${address} was lost while it tried ${code.file}; nothing has changed, so try again`;
+        throw new ScriptoriumError(cause.code, message, { outcome: 'not-executed', cause });
+      });
     if (answer.kind !== 'failure') return answer.kind === 'swapped' ? answer.preview : undefined;
     const { outcome, message } = answer;
     throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {

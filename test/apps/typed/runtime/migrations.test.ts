@@ -62,6 +62,9 @@ test('the result of a migration is refused if it has the traces of a slip', () =
   ] as const)
     assert.throws(() => migrateTo(migrated), why);
   migrateTo(accounts({ cents: 500, note: undefined, closedAt: null }));
+  const renamed = { cents: 500, owner: undefined };
+  const account = new Running(machine(accounts({ balance: 5, owner: 'ada' })));
+  assert.throws(() => deploy(account, { accounts: new Map() }, accounts(renamed)), /no value of owner is left/);
   migrateTo((old) => old);
   migrateTo((old) => structuredClone(old));
   migrateTo(() => ({ accounts: new Map() }));
