@@ -163,11 +163,14 @@ async function withoutLayout(
   { text, map }: Pick<Bundle, 'text' | 'map'>,
 ): Promise<Pick<Bundle, 'text' | 'map'>> {
   const { target, sourcemap, sourcesContent, legalComments, logLevel } = SETTINGS;
-  const dense = await esbuild.transform(
-    `${text}//# sourceMappingURL=data:application/json;base64,${Buffer.from(map).toString('base64')}`,
-    { minifyWhitespace: true, target, sourcemap, sourcesContent, legalComments, logLevel },
-  );
-  return { text: dense.code, map: dense.map };
+  const print = (from: { code: string; map: string }, minifyWhitespace: boolean) =>
+    esbuild.transform(
+      `${from.code}//# sourceMappingURL=data:application/json;base64,${Buffer.from(from.map).toString('base64')}`,
+      { minifyWhitespace, target, sourcemap, sourcesContent, legalComments, logLevel },
+    );
+  // Dense text will not do: a failing `assert` of Node.js 24 parses its line, and throws a SyntaxError if that begins in a template.
+  const uniform = await print(await print({ code: text, map }, true), false);
+  return { text: uniform.code, map: uniform.map };
 }
 
 function labelled(label: string): string {
