@@ -5,6 +5,7 @@ import { HOST_REQUIRE, loadProgram } from '../../../hosting.ts';
 import { Entry, type StateMachine, textOf } from '../../../service.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { refusalCount } from '../../typed/runtime/ambient.ts';
+import { MACHINE_RUNTIME } from '../../typed/runtime/bundle.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
 import type { TimerTable } from '../../typed/timers/table.ts';
 import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';
@@ -134,9 +135,12 @@ export const exactLoader =
 export function quickLoader(setup: Setup): Loader {
   if (setup.commonJs === null) return exactLoader(setup);
   const run = compileFunction(`'use strict'; { ${setup.commonJs} }`, ['module', 'require']);
+  const { text } = setup.bundle;
+  const isTyped = MACHINE_RUNTIME.claims(text);
   return async () => {
     const module = { exports: {} as { default?: { default?: unknown } } };
-    run(module, Reflect.get(globalThis, HOST_REQUIRE));
+    const evaluate = async () => run(module, Reflect.get(globalThis, HOST_REQUIRE));
+    await (isTyped ? MACHINE_RUNTIME.load(text, evaluate) : evaluate());
     const exported = module.exports.default;
     return moduleOf(exported?.default ?? exported, setup.machineOptions);
   };

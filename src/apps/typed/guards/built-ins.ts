@@ -3,6 +3,7 @@
  * a command wrote there would be in no snapshot.
  */
 import { runInNewContext } from 'node:vm';
+import { POLYFILLED } from './temporal.ts';
 
 type Key = string | symbol;
 
@@ -12,6 +13,9 @@ const OPEN_GLOBALS = ['globalThis', 'console'];
 const OFTEN_OVERRIDDEN: readonly Key[] = ['name', 'message', 'toString', 'toLocaleString', 'toJSON', 'valueOf', 'bind'];
 
 const TypedArray: new () => object = Object.getPrototypeOf(Uint8Array);
+const ITERATOR: object = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
+/** Libraries make their own kinds of these by assigning methods. */
+const EXTENDED: readonly object[] = [Date.prototype, Map.prototype, Set.prototype];
 
 let isDone = false;
 
@@ -45,7 +49,8 @@ function builtIns(): Set<object> {
 }
 
 function freeze(object: object): void {
-  const keys = Reflect.ownKeys(object).filter((key) => Object.getOwnPropertyDescriptor(object, key)?.writable);
+  const fixed = Reflect.ownKeys(object).filter((key) => key !== POLYFILLED.get(object));
+  const keys = fixed.filter((key) => Object.getOwnPropertyDescriptor(object, key)?.writable);
   for (const key of keys) if (isOverridden(object, key)) allowOverriding(object, key);
   const open = openKeysOf(object);
   if (open === null) {
@@ -54,7 +59,10 @@ function freeze(object: object): void {
   }
   for (const key of keys)
     if (!open.includes(key) && !isOverridden(object, key)) Object.defineProperty(object, key, { writable: false });
-  Object.seal(object);
+  if (POLYFILLED.has(object)) {
+    for (const key of fixed) Object.defineProperty(object, key, { configurable: false });
+    Object.preventExtensions(object);
+  } else Object.seal(object);
 }
 
 /** The properties that stay writable; null if `Object.freeze` will do. */
@@ -64,6 +72,9 @@ function openKeysOf(object: object): readonly Key[] | null {
   // Redefining these turns off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
+  // Generators and subclasses that were compiled for ES5 assign these. As accessors they would cost V8's fast iteration.
+  if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
+  if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
   // @js-temporal/polyfill wraps these when it is merely imported.
   if (object === Reflect.get(Intl, 'DurationFormat')?.prototype) return ['format', 'formatToParts'];
@@ -73,9 +84,7 @@ function openKeysOf(object: object): readonly Key[] | null {
 
 function isOverridden(object: object, key: Key): boolean {
   if (object === Object.prototype || OFTEN_OVERRIDDEN.includes(key)) return true;
-  // Libraries make their own kinds of these by assigning methods.
-  const isExtended = object === Date.prototype || object === Map.prototype || object === Set.prototype;
-  return isExtended && typeof key === 'string' && key !== 'constructor';
+  return EXTENDED.includes(object) && typeof key === 'string' && key !== 'constructor';
 }
 
 /** An inherited read-only property would also forbid `this.name = 'MyError'`. A setter can tell the two cases apart. */
@@ -88,3 +97,7 @@ function allowOverriding(object: object, key: Key): void {
     }),
   });
 }
+
+/** Whether V8 has refused to change a frozen object. Its message does not say why the object is frozen. */
+export const isChangeOfFrozen = (error: unknown): error is TypeError =>
+  error instanceof TypeError && /not extensible|read only property|Cannot redefine/.test(error.message);

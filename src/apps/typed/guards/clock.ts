@@ -2,8 +2,18 @@
 import crypto from 'node:crypto';
 import os from 'node:os';
 import { Entry } from '../../../service.ts';
-import { callerIn, placeOf, tracedError } from './frames.ts';
-import { currentScope, forbid, isInMachine, LOADING, type Method, refuse, replace, within } from './scope.ts';
+import { callerIn, isCausedByUser, placeOf, tracedError } from './frames.ts';
+import {
+  currentScope,
+  forbid,
+  forbidGetter,
+  isInMachine,
+  LOADING,
+  type Method,
+  refuse,
+  replace,
+  within,
+} from './scope.ts';
 import { nativeTemporal, type Zoned } from './temporal.ts';
 import { timeInUtc } from './time-zone.ts';
 
@@ -27,10 +37,16 @@ const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
 /** A stack trace costs more than the parsing that has asked for the time. */
 const MAX_TRACED_READS = 8;
 
-/** The clock that libraries get within `timeless`. */
+/** Its multiples, modulo 1, spread evenly. */
+const GOLDEN_RATIO = 0.618_033_988_749_895;
+
+/** The clock and chance that libraries get within `timeless`. */
 interface MadeUpClock {
   millis: number | 'present';
   reads: number;
+  /** How many random numbers this run has drawn. */
+  draws: number;
+  /** The message of each says what was called. */
   readonly traces: Error[];
 }
 
@@ -44,8 +60,8 @@ export function resetLoadingEntry(): void {
 }
 
 /**
- * Runs `work`, which has no log entry and must be repeatable. Date libraries read the clock even to parse a complete date. If one
- * does, `work` runs again at other times, and is refused unless all results are the same.
+ * Runs `work`, which has no log entry and must be repeatable. Date libraries read the clock even to parse a complete date, and
+ * some draw a seed. If one does, `work` runs again with other times and numbers, and is refused unless all results are the same.
  * `isLogged`: all workers must come to the same verdict, so the present is not among the times.
  */
 export function timeless<Result>(
@@ -54,7 +70,7 @@ export function timeless<Result>(
   { isSame, isLogged }: { isSame(one: Result, other: Result): boolean; isLogged: boolean },
 ): Result {
   const before = madeUp;
-  const clock: MadeUpClock = { millis: isLogged ? DISTANT_TIMES[0]! : 'present', reads: 0, traces: [] };
+  const clock: MadeUpClock = { millis: isLogged ? DISTANT_TIMES[0]! : 'present', reads: 0, draws: 0, traces: [] };
   madeUp = clock;
   try {
     const result = within(what, work);
@@ -62,9 +78,10 @@ export function timeless<Result>(
     clock.reads = MAX_TRACED_READS;
     for (const millis of DISTANT_TIMES.slice(isLogged ? 1 : 0)) {
       clock.millis = millis;
+      clock.draws = 0;
       if (isSame(result, within(what, work))) continue;
-      const lines = [...new Set(clock.traces.map(placeOf))].join(', ');
-      within(what, () => refuse(`the present time, which a library reads (${lines}),`, NO_ENTRY));
+      const calls = new Set(clock.traces.map(describeRead));
+      within(what, () => refuse([...calls].join(' or '), NO_ENTRY));
     }
     return result;
   } finally {
@@ -72,18 +89,36 @@ export function timeless<Result>(
   }
 }
 
+const describeRead = (trace: Error): string =>
+  `${trace.message}${callerIn(trace) === 'library' ? ' in a library' : ''} (${placeOf(trace)})`;
+
+/** Notes a use of clock or chance where there is no entry, or refuses it. */
+function readMadeUp(what: string): MadeUpClock {
+  if (madeUp === null) return refuse(what, NO_ENTRY);
+  if (madeUp.reads < MAX_TRACED_READS) {
+    const trace = tracedError(what);
+    madeUp.traces.push(trace);
+    // date-fns has its users write `parse(text, format, new Date())`. With the present among the times, no answer can be wrong.
+    const mayBeParsing = what === 'new Date()' && madeUp.millis === 'present';
+    if (!mayBeParsing && callerIn(trace) === 'user') refuse(what, NO_ENTRY);
+  }
+  madeUp.reads++;
+  return madeUp;
+}
+
+/** The first number is the lowest there is in one run, and the highest in another, so that any choice which it makes will show. */
+function madeUpRandom(): number {
+  const clock = readMadeUp('Math.random()');
+  const number = (clock.draws++ * GOLDEN_RATIO) % 1;
+  return clock.millis === DISTANT_TIMES[1] ? 1 - Number.EPSILON - number : number;
+}
+
 function now(what: string): number {
   const scope = currentScope();
   if (typeof scope === 'object') return scope?.timestampMillis ?? hostNow();
   if (scope === LOADING) return entryWhileLoading(what)?.timestampMillis ?? hostNow();
-  if (madeUp === null) return refuse(what, NO_ENTRY);
-  if (madeUp.reads < MAX_TRACED_READS) {
-    const trace = tracedError();
-    if (callerIn(trace) === 'user') refuse(what, NO_ENTRY);
-    madeUp.traces.push(trace);
-  }
-  madeUp.reads++;
-  return madeUp.millis === 'present' ? hostNow() : madeUp.millis;
+  const { millis } = readMadeUp(what);
+  return millis === 'present' ? hostNow() : millis;
 }
 
 /** Null for Node.js and this package, which go on working while a module is loaded. */
@@ -105,7 +140,9 @@ export function guardClock(): void {
   Date.prototype.constructor = guarded;
   globalThis.Date = guarded;
 
-  forbid(performance, 'performance', ['now'], USE_NOW);
+  forbid(performance, 'performance', ['now', 'mark', 'measure'], USE_NOW);
+  forbidGetter(Object.getPrototypeOf(performance), 'performance', 'timeOrigin', USE_NOW);
+  forbidGetter(Event.prototype, 'event', 'timeStamp', USE_NOW);
   forbid(process.hrtime, 'process.hrtime', ['bigint'], USE_NOW);
   forbid(process, 'process', ['hrtime', 'uptime', 'cpuUsage'], USE_NOW);
   forbid(os, 'os', ['uptime'], USE_NOW);
@@ -150,9 +187,10 @@ export function guardChance(): void {
   replace(Math, 'random', (_self, _given, original) => {
     const scope = currentScope();
     const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;
-    return typeof entry === 'string' ? refuse('Math.random()', NO_ENTRY) : (entry?.random() ?? original());
+    return typeof entry === 'string' ? madeUpRandom() : (entry?.random() ?? original());
   });
   const remedy = 'pass ids and secrets in as input, or use context.random() in a command';
-  forbid(crypto, 'crypto', CRYPTO, remedy);
-  forbid(Object.getPrototypeOf(crypto.webcrypto), 'crypto', ['randomUUID', 'getRandomValues'], remedy);
+  forbid(crypto, 'crypto', CRYPTO, remedy, isCausedByUser);
+  forbid(crypto.ECDH.prototype, 'ecdh', ['generateKeys'], remedy, isCausedByUser);
+  forbid(Object.getPrototypeOf(crypto.webcrypto), 'crypto', ['randomUUID', 'getRandomValues'], remedy, isCausedByUser);
 }

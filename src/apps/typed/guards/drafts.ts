@@ -1,10 +1,21 @@
 /** The parts of a state are proxies. This teaches them to the functions of the host that would take them for something else. */
 import assert from 'node:assert';
 import util from 'node:util';
+import v8 from 'node:v8';
 import { draftOf, nativeCopy } from '../values/index.ts';
 import { replace } from './scope.ts';
 
 const COMPARISONS = ['deepEqual', 'notDeepEqual', 'deepStrictEqual', 'notDeepStrictEqual', 'partialDeepStrictEqual'];
+/** The methods of newer versions of Node.js that only read a Set. */
+const SET_ALGEBRA = [
+  'union',
+  'intersection',
+  'difference',
+  'symmetricDifference',
+  'isSubsetOf',
+  'isSupersetOf',
+  'isDisjointFrom',
+];
 
 export function disguiseDrafts(): void {
   const onCopies = (owner: object, name: string, count: number): void =>
@@ -12,11 +23,18 @@ export function disguiseDrafts(): void {
       original.apply(self, [...nativeCopy(given.slice(0, count)), ...given.slice(count)]),
     );
   onCopies(globalThis, 'structuredClone', 1);
+  onCopies(v8, 'serialize', 1);
   onCopies(util, 'isDeepStrictEqual', 2);
   for (const owner of [assert, assert.strict]) for (const name of COMPARISONS) onCopies(owner, name, 2);
 
   replace(util.types, 'isMap', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'map');
   replace(util.types, 'isSet', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'set');
+
+  // On the prototype, because libraries copy a Set with `Set.prototype.difference.call`.
+  for (const name of SET_ALGEBRA)
+    replace(Set.prototype, name, (self, given, original) =>
+      original.apply(draftOf(self) ? nativeCopy(self) : self, given),
+    );
 
   // A proxy can only be frozen together with its target, and drafts share theirs.
   replace(Object, 'freeze', (_, [value], original) => {
@@ -25,5 +43,7 @@ export function disguiseDrafts(): void {
     draft.isFrozen = true;
     return value;
   });
-  replace(Object, 'isFrozen', (_, [value], original) => draftOf(value)?.isFrozen ?? original(value));
+  for (const name of ['isFrozen', 'isSealed'])
+    replace(Object, name, (_, [value], original) => draftOf(value)?.isFrozen ?? original(value));
+  replace(Object, 'isExtensible', (_, [value], original) => !draftOf(value)?.isFrozen && original(value));
 }

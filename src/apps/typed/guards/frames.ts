@@ -36,8 +36,15 @@ export function callerIn(error: Error): 'user' | 'library' | 'host' {
   return caller === undefined ? 'host' : caller.isLibrary ? 'library' : 'user';
 }
 
+/** The functions by which a bundle runs the top level of a module, and those of Node.js that do so. */
+const IMPORT = /^ {4}at (?:__require|__init|.*node:internal\/modules\/)/m;
+
+/** Whether a call in the user's files has led to `error`, also through libraries. An import is no such call. */
+export const isCausedByUser = (error: Error): boolean =>
+  framesOf({ stack: String(error.stack).split(IMPORT, 1).join() }).some(({ isLibrary }) => !isLibrary);
+
 /** V8's ten frames often end within a library, before the line that has called it. */
-const MAX_FRAMES = 40;
+export const MAX_FRAMES = 40;
 
 export function tracedError(message?: string): Error {
   const { stackTraceLimit } = Error;

@@ -51,14 +51,33 @@ export function refuse(what: string, remedy: string): never {
   throw error;
 }
 
-/** Libraries draw ids and start stopwatches while they load, so there only the user's own files are refused. */
-export function forbid(owner: object, ownerName: string, names: readonly string[], remedy: string): void {
+const isDirect = (trace: Error): boolean => callerIn(trace) === 'user';
+
+/** Libraries draw ids and start stopwatches while they load, so there a call is refused only if it `isByUser`. */
+export function forbid(
+  owner: object,
+  ownerName: string,
+  names: readonly string[],
+  remedy: string,
+  isByUser = isDirect,
+): void {
   for (const name of names)
     replace(owner, name, (self, given, original) =>
-      scope === LOADING && callerIn(tracedError()) !== 'user'
+      scope === LOADING && !isByUser(tracedError())
         ? original.apply(self, given)
         : refuse(`${ownerName}.${name}()`, remedy),
     );
+}
+
+export function forbidGetter(owner: object, ownerName: string, name: string, remedy: string): void {
+  const original = Object.getOwnPropertyDescriptor(owner, name)?.get;
+  if (original === undefined) return;
+  Object.defineProperty(owner, name, {
+    get(this: unknown) {
+      const isRefused = scope === LOADING ? isDirect(tracedError()) : scope !== null;
+      return isRefused ? refuse(`${ownerName}.${name}`, remedy) : original.call(this);
+    },
+  });
 }
 
 /** Lets `inside` stand in for a method within a machine. Does nothing if this version of Node.js has no such method. */
@@ -74,4 +93,14 @@ export function replace(
   }
   Object.defineProperties(guarded, Object.getOwnPropertyDescriptors(original));
   Object.defineProperty(owner, name, { value: guarded, writable: true, configurable: true });
+}
+
+/** Lets a class get other arguments within a machine, whether it is called with `new` or without. */
+export function replaceConstructor(owner: object, name: string, convert: (given: unknown[]) => unknown[]): void {
+  const guarded = new Proxy(Reflect.get(owner, name), {
+    construct: (target, given, made) => Reflect.construct(target, scope === null ? given : convert(given), made),
+    apply: (target, self, given) => Reflect.apply(target, self, scope === null ? given : convert(given)),
+  });
+  guarded.prototype.constructor = guarded;
+  Reflect.set(owner, name, guarded);
 }

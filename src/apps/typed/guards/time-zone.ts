@@ -1,7 +1,7 @@
 /** Hosts may be in different time zones, so inside a machine local time is UTC. */
 import { types } from 'node:util';
-import { isInMachine, type Method, replace } from './scope.ts';
-import { nativeTemporal } from './temporal.ts';
+import { type Method, replace, replaceConstructor } from './scope.ts';
+import { temporalPrototypes } from './temporal.ts';
 
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Day', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
 /** What `toUTCString` gives, and how the local texts are made of its parts. */
@@ -58,7 +58,7 @@ function primitiveOf(value: unknown): unknown {
 }
 
 /** The arguments of a function that formats a date. Options may be inherited, and `timeZone` may be there but undefined. */
-function inUtc([locale = 'en-US', options = {}]: unknown[]): unknown[] {
+function inUtc([locale, options = {}]: unknown[]): unknown[] {
   if (options === null || Object(options).timeZone !== undefined) return [locale, options];
   return [locale, Object.create(Object(options), { timeZone: { value: 'UTC', enumerable: true } })];
 }
@@ -79,12 +79,8 @@ export function guardTimeZone(): void {
   for (const [name, pattern] of Object.entries(DATE_TEXTS))
     replace(prototype, name, (self) => (self as Date).toUTCString().replace(UTC_TEXT, pattern));
 
-  for (const owner of [prototype, nativeTemporal()?.Instant.prototype ?? Object.create(null)])
+  for (const owner of [prototype, ...temporalPrototypes(/^(Instant|Plain)/)])
     for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'])
       replace(owner, name, (self, given, original) => original.apply(self, inUtc(given)));
-  Intl.DateTimeFormat = new Proxy(Intl.DateTimeFormat, {
-    construct: (target, given, made) => Reflect.construct(target, isInMachine() ? inUtc(given) : given, made),
-    apply: (target, self, given) => Reflect.apply(target, self, isInMachine() ? inUtc(given) : given),
-  });
-  Intl.DateTimeFormat.prototype.constructor = Intl.DateTimeFormat;
+  replaceConstructor(Intl, 'DateTimeFormat', inUtc);
 }

@@ -1,34 +1,40 @@
 /**
- * Enforces determinism: stands between a typed state machine and the clock, chance and time zone of its host. The globals
+ * Enforces determinism: stands between a typed state machine and the clock, chance, time zone and locale of its host. The globals
  * of a thread are replaced once, and only where such a machine runs. Outside of `within` they do what they always did.
  */
-import { syncBuiltinESMExports } from 'node:module';
+import Module from 'node:module';
 import timers from 'node:timers';
-import { freezeBuiltIns } from '../guards/built-ins.ts';
+import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
 import { guardChance, guardClock, resetLoadingEntry } from '../guards/clock.ts';
 import { disguiseDrafts } from '../guards/drafts.ts';
-import { placeOf } from '../guards/frames.ts';
+import { MAX_FRAMES, placeOf } from '../guards/frames.ts';
+import { guardLocale } from '../guards/locale.ts';
 import { currentScope, LOADING, refuse, replace, withinLoading } from '../guards/scope.ts';
+import { removePolyfill } from '../guards/temporal.ts';
 import { guardTimeZone } from '../guards/time-zone.ts';
 
+export { isChangeOfFrozen } from '../guards/built-ins.ts';
 export { timeless } from '../guards/clock.ts';
 export { placeOf } from '../guards/frames.ts';
 export { refusalCount, refusalSince, within } from '../guards/scope.ts';
 
-const CHANGE_OF_FROZEN = /not extensible|read only property|Cannot redefine/;
-
 let isInstalled = false;
+let lastBundle: string | null = null;
 
 /** Only for the thread of a state machine, whose built-in objects it freezes for good. */
-export async function whileLoading<Result>(load: () => Promise<Result>): Promise<Result> {
+export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
   guardAmbient();
+  Error.stackTraceLimit = MAX_FRAMES;
+  // Instances of one bundle run side by side in `checkMachine`, and must agree on what `Temporal` is.
+  if (bundle !== lastBundle) removePolyfill();
+  lastBundle = bundle;
   // Before the first module, so that code finds the same thread whether it is started or deployed.
   freezeBuiltIns();
   resetLoadingEntry();
   try {
     return await withinLoading(load);
   } catch (error) {
-    if (error instanceof TypeError && CHANGE_OF_FROZEN.test(error.message))
+    if (isChangeOfFrozen(error))
       error.message += ` (${placeOf(error)}); built-in objects are frozen in a state machine, so import what a polyfill exports instead of installing it`;
     throw error;
   }
@@ -39,10 +45,12 @@ export function guardAmbient(): void {
   isInstalled = true;
   guardClock();
   guardTimeZone();
+  guardLocale();
   guardChance();
   guardDeferring();
   disguiseDrafts();
-  syncBuiltinESMExports();
+  // Deno 2.8 lacks the named export, and could then not even import the client.
+  Module.syncBuiltinESMExports();
 }
 
 /** The other ways to leave work for later than those of `forbidLateWork`. A module that is being loaded may wait. */

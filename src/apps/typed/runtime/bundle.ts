@@ -50,7 +50,7 @@ export const MACHINE_RUNTIME: MachineRuntime = {
     const version = Number(MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1]);
     checkRuntime(version, 'it was bundled for');
     loaded = version;
-    return await whileLoading(evaluate);
+    return await whileLoading(text, evaluate);
   },
   trialQuery: Uint8Array.of(TYPED_QUERY.fit),
   probesFor,

@@ -7,6 +7,7 @@ import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';
 import type { EventSchemas } from '../format/definition.ts';
 import { chained } from '../values/hash.ts';
+import { jsonOf } from '../values/json.ts';
 import { simpleJsonOf } from '../values/simple-json.ts';
 import { SmallMap } from '../values/small-map.ts';
 import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
@@ -139,29 +140,4 @@ function checked(log: string, schema: EventSchemas[string], event: unknown): unk
   const result = verdictOf(schema, `events.${log}`, event);
   if (result.issues === undefined) return result.value;
   throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
-}
-
-function jsonOf(event: unknown): string {
-  const json: string | undefined = JSON.stringify(event, withoutLoss);
-  if (json === undefined) throw new TypeError('emit: the event is undefined');
-  return json;
-}
-
-/** `JSON.stringify` would write a Map as `{}` and NaN as `null`. */
-function withoutLoss(this: Record<string, unknown>, key: string, value: unknown): unknown {
-  let kind = lostKindOf(value);
-  if (value === undefined && Array.isArray(this)) kind = 'undefined in an array';
-  if (value === null && this[key] instanceof Date) kind = 'an invalid Date';
-  if (typeof value === 'object' && Buffer.isBuffer(this[key])) kind = 'a value of type Buffer';
-  if (kind === null) return value;
-  throw new TypeError(`emit: JSON cannot hold ${kind}${key === '' ? '' : ` (at "${key}")`}; convert it, or emit bytes`);
-}
-
-function lostKindOf(value: unknown): string | null {
-  if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
-  if (['bigint', 'function', 'symbol'].includes(typeof value)) return `a ${typeof value}`;
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
-  if (ArrayBuffer.isView(value)) return `a value of type ${value.constructor.name}`;
-  const lost = [Map, Set, Uint8Array, ArrayBuffer, Error, RegExp, Promise].find((type) => value instanceof type);
-  return lost === undefined ? null : `a value of type ${lost.name}`;
 }

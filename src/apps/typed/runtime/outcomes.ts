@@ -5,9 +5,11 @@ import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
 import { encodeValue, nativeCopy } from '../values/index.ts';
-import { placeOf, refusalCount, refusalSince } from './ambient.ts';
+import { isChangeOfFrozen, placeOf, refusalCount, refusalSince } from './ambient.ts';
 
 const MAX_ISSUES = 20;
+const FROZEN_HINT =
+  '; if a name like "constructor" has led to a built-in object, which is frozen, keep such names in a Map';
 
 /** Ends a call with an outcome that the runtime has chosen. */
 export class Rejection extends Error {
@@ -79,9 +81,11 @@ export function describeThrown(thrown: unknown): string {
   const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
   try {
     // Where the stack overflows depends on the host.
-    if (!types.isNativeError(thrown) || text.includes('Maximum call stack')) return text;
+    if (!(types.isNativeError(thrown) || thrown instanceof DOMException) || text.includes('Maximum call stack'))
+      return text;
     const place = placeOf(thrown);
-    return place === undefined ? text : `${text} (${place})`;
+    const told = isChangeOfFrozen(thrown) ? text + FROZEN_HINT : text;
+    return place === undefined ? told : `${told} (${place})`;
   } catch {
     return text;
   }

@@ -220,20 +220,6 @@ function getOrInsert(draft: CollectionDraft, key: unknown, make: (key: unknown) 
   return draft.read(draft.node.find(key));
 }
 
-/** The methods of newer Node.js versions that only read a Set. They run on a native copy. */
-const SET_ALGEBRA = [
-  'union',
-  'intersection',
-  'difference',
-  'symmetricDifference',
-  'isSubsetOf',
-  'isSupersetOf',
-  'isDisjointFrom',
-].map((name): [string, Method] => [
-  name,
-  (draft, other) => Reflect.get(Set.prototype, name).call(new Set(draft.proxy as Set<unknown>), other),
-]);
-
 /** Those of `methods` that the native class has in this version of Node.js. */
 function methodsLike(prototype: object, methods: Record<string | symbol, Method>): Map<string | symbol, unknown> {
   const names = Reflect.ownKeys(methods).filter((name) => name in prototype);
@@ -259,7 +245,6 @@ const MAP_METHODS = methodsLike(Map.prototype, {
 
 const SET_METHODS = methodsLike(Set.prototype, {
   ...SHARED,
-  ...Object.fromEntries(SET_ALGEBRA),
   [Symbol.iterator]: values,
   add: (draft, key) => draft.put(key, undefined),
 });

@@ -5,6 +5,7 @@ import { Temporal as JsTemporal } from '@js-temporal/polyfill';
 import { addMonths } from 'date-fns/addMonths';
 import { formatISO } from 'date-fns/formatISO';
 import { isPast } from 'date-fns/isPast';
+import { parse } from 'date-fns/parse';
 import { parseISO } from 'date-fns/parseISO';
 import { Decimal } from 'decimal.js';
 import { enableMapSet, produce } from 'immer';
@@ -13,5 +14,5 @@ import { Temporal as Polyfill } from 'temporal-polyfill';
 import { z } from 'zod';
 
 enableMapSet();
-Object.assign(globalThis, { DateTime, JsTemporal, Polyfill, addMonths, formatISO, isPast, parseISO });
+Object.assign(globalThis, { DateTime, JsTemporal, Polyfill, addMonths, formatISO, isPast, parse, parseISO });
 Object.assign(globalThis, { Decimal, assert, isDeepStrictEqual, produce, z });

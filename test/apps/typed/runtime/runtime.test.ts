@@ -114,6 +114,9 @@ test('a command that fails in any way changes no state, timer or log', () => {
     [({ emit }) => emit('no spaces', 1), /name of a log/, HERE],
     [({ emit }) => emit('other', { file: Buffer.of(1) }), /cannot hold a value of type Buffer/, HERE],
     [({ emit }) => emit('other', { seats: new Map() }), /cannot hold a value of type Map/, HERE],
+    [({ emit }) => emit('other', { rows: [{ ids: new Map().keys() }] }), /Iterator \(at event\.rows\[0\]\.ids\)/, HERE],
+    [({ emit }) => emit('other', Float64Array.of(1)), /Float64Array \(at event\)/, HERE],
+    [({ emit }) => emit('other', [DateTime.invalid('none')]), /an invalid DateTime/, HERE],
     [({ emit }) => emit('other', new Uint8Array(2 ** 20 + 1)), /at most/, HERE],
     [({ emit }) => emit('locked', 1), /acquired by a writer/, HERE],
     [() => randomUUID(), /crypto\.randomUUID/, HERE],
@@ -203,10 +206,7 @@ test('a migration may parse dates with a library that reads the clock, but not k
     return new Running(next, new Running(defineMachine(base)));
   };
   assert.deepEqual(migratedBy(() => DateTime.fromISO('2030-01-31')).query('all')[1], { count: 2030 });
-  assert.throws(
-    () => migratedBy(() => DateTime.now()),
-    /present time, which a library reads \(runtime\.test.*migration/,
-  );
+  assert.throws(() => migratedBy(() => DateTime.now()), /Date\.now\(\) in a library \(runtime\.test.*migration/);
 });
 
 test('a key gives its first outcome until its time is over, also after a snapshot and when keys are many', () => {

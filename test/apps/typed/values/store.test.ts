@@ -141,7 +141,7 @@ test('drafts of one store are copied into another', () => {
   assertUnchanged(source);
 });
 
-test('a proxy around a draft is stored as what it shows', () => {
+test('a proxy around a draft is not taken for the draft', () => {
   const store = new Store({ price: { cents: 1 } });
   store.transact((state) => {
     state.price = new Proxy(state.price, {

@@ -1,0 +1,36 @@
+/** The JSON of an event. `JSON.stringify` alone would write a Map or an iterator as `{}`, and NaN as `null`. */
+import { stepTo } from './kinds.ts';
+
+const PLAIN: readonly unknown[] = [Object.prototype, Array.prototype, null];
+
+/** Throws, with the path, for what JSON would lose. An object with `toJSON` has chosen its own form. */
+export function jsonOf(event: unknown): string {
+  const holders = new Map<unknown, readonly [holder: object, key: string]>();
+  const pathTo = (holder: object, key: string): string => {
+    const above = holders.get(holder);
+    if (above === undefined) return 'event';
+    return pathTo(...above) + stepTo('object', Array.isArray(holder) ? Number(key) : key);
+  };
+  const json: string | undefined = JSON.stringify(event, function (key, value) {
+    const kind = lostKindOf(this, key, value);
+    if (kind !== null)
+      throw new TypeError(`emit: JSON cannot hold ${kind} (at ${pathTo(this, key)}); convert it, or emit bytes`);
+    if (typeof value === 'object') holders.set(value, [this, key]);
+    return value;
+  });
+  if (json === undefined) throw new TypeError('emit: the event is undefined');
+  return json;
+}
+
+/** `value` is what `toJSON` has made of the property, if it has that method. */
+function lostKindOf(holder: Record<string, unknown>, key: string, value: unknown): string | null {
+  if (typeof value === 'string' || typeof value === 'boolean') return null;
+  if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
+  if (value === undefined) return Array.isArray(holder) ? 'undefined in an array' : null;
+  if (typeof value !== 'object') return `a ${typeof value}`;
+  if (value === null) return holder[key] === null ? null : `an invalid ${typeOf(holder[key] as object)}`;
+  if (Buffer.isBuffer(holder[key])) return 'a value of type Buffer';
+  return PLAIN.includes(Object.getPrototypeOf(value)) ? null : `a value of type ${typeOf(value)}`;
+}
+
+const typeOf = (value: object): string => Reflect.get(value, Symbol.toStringTag) ?? value.constructor?.name;
