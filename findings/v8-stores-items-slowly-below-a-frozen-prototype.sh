@@ -3,7 +3,7 @@
 # Node.js 20 also for every store into a typed array. Its reason is "prototype with potentially read-only elements", although that
 # prototype has no elements. `Object.seal` with every property made read-only gives an object that is just as frozen, without that.
 #
-# Seen with conda-forge's Node.js 20 and 26.10.0, in V8's log of inline caches. Filling an array took over ten times as long.
+# Seen with conda-forge's 20.20.2 and 26.10.0, in V8's log of inline caches. Filling an array took over ten times as long.
 # Why it matters: freezing prototypes is the usual advice against their pollution.
 #
 # Exits 1 if the behaviour has changed.
@@ -15,7 +15,7 @@ cd "$folder"
 cat > stores.cjs <<'JS'
 const [, , how, kind] = process.argv;
 for (const [key, { writable }] of Object.entries(Object.getOwnPropertyDescriptors(Object.prototype)))
-  if (writable) Object.defineProperty(Object.prototype, key, { writable: false });
+  if (writable && how === 'seal') Object.defineProperty(Object.prototype, key, { writable: false });
 Object[how](Object.prototype);
 if (!Object.isFrozen(Object.prototype)) process.exit(1);
 const fill = (items) => { for (let at = 0; at < 99; at++) items[at] = at; };
@@ -33,5 +33,5 @@ check() {
   echo "$("$1/bin/node" --version) is slow for:$slow"
   [ "$slow" = " $2" ]
 }
-check 20 'freeze/array freeze/bytes'
+check 20.20.2 'freeze/array freeze/bytes'
 check 26.10.0 'freeze/array'
