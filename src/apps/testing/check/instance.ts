@@ -136,7 +136,7 @@ export function quickLoader(setup: Setup): Loader {
   if (setup.commonJs === null) return exactLoader(setup);
   const run = compileFunction(`'use strict'; { ${setup.commonJs} }`, ['module', 'require']);
   const { text } = setup.bundle;
-  const isTyped = MACHINE_RUNTIME.claims(text);
+  const isTyped = text.endsWith(MACHINE_RUNTIME.seal(''));
   return async () => {
     const module = { exports: {} as { default?: { default?: unknown } } };
     const evaluate = async () => run(module, Reflect.get(globalThis, HOST_REQUIRE));
