@@ -6,25 +6,26 @@ set -eu
 cd "$(dirname "$0")/../.."
 mode=${1:-plain}
 [ $# -gt 0 ] && shift
-# OPTIMIZE=0 is for short runs: with sanitizers, optimizing takes most of their time.
+# OPTIMIZE=0 is for short runs: optimizing takes most of their time.
 level=${OPTIMIZE:-1}
 case $mode in
-  plain) flags="-O2" ;;
+  plain) flags="-O${OPTIMIZE:-2}" ;;
   address) flags="-O$level -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer" ;;
   thread) flags="-O$level -g1 -fsanitize=thread" ;;
   *) echo "usage: run.sh [plain|address|thread] [name…]" >&2; exit 64 ;;
 esac
 # Clang, where it is there with its runtimes, builds these in a third of the time that g++ takes.
-if [ "$mode" != plain ] && echo 'int main() {}' | clang++ $flags -x c++ - -o /dev/null 2>/dev/null; then
+if [ "$flags" != -O2 ] && echo 'int main() {}' | clang++ $flags -x c++ - -o /dev/null 2>/dev/null; then
   compiler=clang++
 fi
-compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -Inative $flags"
+compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -pthread -Inative $flags"
 out=build/native-test/$mode${flags%% *}
 mkdir -p "$out"
 # Whether an object is newer than all that a unit may include.
 is_current() {
   [ -e "$1" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' ! -path 'native/addon/*' -newer "$1")" ]
 }
+headers=$(native/test/precompile.sh "$out" $compiler)
 objects=""
 if [ "$mode" = plain ]; then
   for source in native/units/*.cc native/testing/*.cc; do
@@ -35,17 +36,18 @@ if [ "$mode" = plain ]; then
       object=$shipped
     fi
     objects="$objects $object"
-    is_current "$object" || $compiler -c "$source" -o "$object"
+    is_current "$object" || $compiler -O2 -c "$source" -o "$object"
   done
 else
   objects=$out/engine.o
-  native/test/engine.sh "$objects" $compiler
+  native/test/engine.sh "$objects" $compiler $headers
 fi
 tests=${*:-$(cd native/test && ls *_test.cc)}
 for test in $tests; do
   name=$(basename "$test" .cc)
   if [ ! -e "$out/$name" ] || [ -n "$(find native \( -name '*.h' -o -name '*.cc' \) -newer "$out/$name")" ]; then
-    $compiler "native/test/$name.cc" $objects -pthread -o "$out/$name"
+    # The objects come first, so that the linker takes their copies of inline functions.
+    $compiler $headers $objects "native/test/$name.cc" -o "$out/$name"
   fi
   echo "# $name"
   "$out/$name"

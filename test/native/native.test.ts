@@ -17,7 +17,10 @@ test('the engine', { concurrency: 1 }, async (context) => {
       const { passed, output, status } = await runScript(
         'test',
         ['plain', name],
-        budget<Record<string, string>>({ IMAGES: 'few', SEEDS: '2' }, { IMAGES: 'all', SEEDS: '200', EVERY: '1' }),
+        budget<Record<string, string>>(
+          { IMAGES: 'few', SEEDS: '2', OPTIMIZE: '0' },
+          { IMAGES: 'all', SEEDS: '200', EVERY: '1' },
+        ),
       );
       for (const line of output.split('\n').filter((line) => / crash images| cases at /.test(line)))
         program.diagnostic(line);
