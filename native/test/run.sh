@@ -25,9 +25,10 @@ mkdir -p "$out"
 is_current() {
   [ -e "$1" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' ! -path 'native/addon/*' -newer "$1")" ]
 }
-headers=$(native/test/precompile.sh "$out" $compiler)
+headers=""
 objects=""
 if [ "$mode" = plain ]; then
+  headers=$(native/test/precompile.sh "$out" $compiler)
   for source in native/units/*.cc native/testing/*.cc; do
     case $source in native/units/addon.cc) continue ;; esac
     object=$out/$(basename "$source" .cc).o
@@ -40,7 +41,7 @@ if [ "$mode" = plain ]; then
   done
 else
   objects=$out/engine.o
-  native/test/engine.sh "$objects" $compiler $headers
+  native/test/engine.sh "$objects" $compiler
 fi
 tests=${*:-$(cd native/test && ls *_test.cc)}
 for test in $tests; do

@@ -5,7 +5,7 @@
 
 import { basename } from 'node:path';
 import type { TestContext } from 'node:test';
-import { Rig, type RigOptions } from '../../src/apps/testing/rig.ts';
+import type { Rig, RigOptions } from '../../src/apps/testing/rig.ts';
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { budget } from './tier.ts';
@@ -29,6 +29,8 @@ export const withCluster: typeof Cluster.with = (options, body) => Cluster.with(
 
 /** A cluster in this process, which ends with the test. Nothing is formatted or started. */
 export async function createRig(context: TestContext, options?: RigOptions): Promise<Rig> {
+  // Tests of real processes need not load the servers.
+  const { Rig } = await import('../../src/apps/testing/rig.ts');
   const rig = await Rig.create(options);
   context.after(() => rig.close());
   return rig;
