@@ -124,11 +124,12 @@ export async function uncheckedTail(world: World): Promise<void> {
   const client = await cluster.connect('last');
   await witness.rest();
   await world.sleep(3000);
+  await snapshot(stage);
 
   await witness.propose(client);
   cluster.kill(old);
   startOn(stage, upgraded, 24);
-  await world.until(5000, () => leads(upgraded), 10);
+  await world.until(5000, () => leads(upgraded) && upgraded.node!.status().answeringNodeMajor === 20, 50);
   cluster.startWorker(old);
   await world.sleep(15_000);
   demand(leads(old), 'answer-not-rebuilt', () => 'the version that knows the last answer does not lead');
