@@ -143,6 +143,7 @@ export function guardClock(): void {
   forbid(performance, 'performance', ['now', 'mark', 'measure'], USE_NOW);
   forbidGetter(Object.getPrototypeOf(performance), 'performance', 'timeOrigin', USE_NOW);
   forbidGetter(Event.prototype, 'event', 'timeStamp', USE_NOW);
+  forbidGetter(File.prototype, 'file', 'lastModified', USE_NOW);
   forbid(process.hrtime, 'process.hrtime', ['bigint'], USE_NOW);
   forbid(process, 'process', ['hrtime', 'uptime', 'cpuUsage'], USE_NOW);
   forbid(os, 'os', ['uptime'], USE_NOW);
@@ -189,6 +190,9 @@ export function guardChance(): void {
     const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;
     return typeof entry === 'string' ? madeUpRandom() : (entry?.random() ?? original());
   });
+  // What a command does not overwrite would be whatever the memory of this host held.
+  for (const name of ['allocUnsafe', 'allocUnsafeSlow'])
+    replace(Buffer, name, (self, given, original) => (original.apply(self, given) as Buffer).fill(0));
   const remedy = 'pass ids and secrets in as input, or use context.random() in a command';
   forbid(crypto, 'crypto', CRYPTO, remedy, isCausedByUser);
   forbid(crypto.ECDH.prototype, 'ecdh', ['generateKeys'], remedy, isCausedByUser);

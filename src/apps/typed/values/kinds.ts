@@ -86,7 +86,7 @@ function dataAt(holder: object, key: string | number): unknown {
   if (property === undefined) throw hole();
   if (!('value' in property)) throw notData('a getter or setter');
   if (!property.enumerable) throw notData('a property that is not enumerable');
-  return property.value;
+  return (holder as Record<string, unknown>)[key]; // a proxy may give another value than it describes
 }
 
 export function sizeOf(container: object, kind: ContainerKind): number {

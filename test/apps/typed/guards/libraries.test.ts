@@ -66,6 +66,8 @@ const ROWS: readonly Row[] = [
   ],
   ['atLoading', '1970-01-01T00:00:00.000+00:00'],
   ['state.since', '0'],
+  ['Array.from({ length: 99 }, () => Buffer.allocUnsafe(5000)).some((bytes) => bytes.some(Boolean))', 'false'],
+  ["new File([], 'a').lastModified", 'refused'],
 ];
 const CAUSE = /would differ between workers|cannot |keep such names in a Map/i;
 

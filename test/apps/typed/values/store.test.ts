@@ -145,7 +145,7 @@ test('a proxy around a draft is not taken for the draft', () => {
   const store = new Store({ price: { cents: 1 } });
   store.transact((state) => {
     state.price = new Proxy(state.price, {
-      getOwnPropertyDescriptor: (price, key) => ({ ...Object.getOwnPropertyDescriptor(price, key), value: 2 }),
+      get: (price, key) => (key === 'cents' ? 2 : Reflect.get(price, key)),
     });
   });
   assert.deepEqual(store.copy(), { price: { cents: 2 } });
