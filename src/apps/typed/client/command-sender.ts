@@ -19,7 +19,7 @@ import { utf8Length } from '../values/text.ts';
 import { describeMachine, resultOf } from './outcomes.ts';
 
 /** More calls save nothing, and the next batch is replicated while this one is applied. */
-const MAX_BATCH_CALLS = 1024;
+const MAX_BATCH_CALLS = 256;
 /** At most this much of a command is neither name, key nor input. */
 const FRAMING_BYTES = 7;
 

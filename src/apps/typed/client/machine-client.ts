@@ -56,7 +56,7 @@ export interface MachineType {
 export interface MachineClient<Of extends MachineType> {
   /**
    * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
-   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
+   * share log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
    * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
    * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
