@@ -68,12 +68,13 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/ambient.js': () => ({
       guardAmbient() {},
-      whileLoading: (load: () => unknown) => load(),
+      whileLoading: (_bundle: string, load: () => unknown) => load(),
       timeless: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
       refusalSince: () => null,
       placeOf() {},
+      isChangeOfFrozen: () => false,
     }),
     'scriptorium/machine': () => owner.load('machine.js'),
     piscina: () => poolsOf(owner),
