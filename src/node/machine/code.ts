@@ -47,8 +47,11 @@ export interface MachineRuntime {
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
   readonly trialQuery: Uint8Array;
-  /** Queries that do the work of recent calls without an effect, and succeed with the old code, of which `read` asks a copy. */
-  probesFor(recent: RecentCalls, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
+  /**
+   * Queries that succeed with the old code, of which `read` asks a copy. They do the work of recent calls without an effect; with
+   * null, there are only those that run no call.
+   */
+  probesFor(recent: RecentCalls | null, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
   /** What became of each call in a command or probe. */
   outcomesOf(request: Uint8Array, answer: Uint8Array): TrialOutcome[];
 }

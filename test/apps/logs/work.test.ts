@@ -314,3 +314,15 @@ test('dead letters beyond the bound stay for the next call', async () => {
   await (await group.receive())[0]?.ack();
   assert.deepEqual(await group.retryDeadLetters(), { count: 1, hasMore: false });
 });
+
+test('a log that was given dead letters by mistake takes appends again once they are gone', async () => {
+  for (const isDeleted of [false, true]) {
+    const { local, log, group } = await withJobs(1, { deadLetter: 'orders' });
+    await workOff(group, () => fail('IO_ERROR'));
+    await log.group('mail', { maxDeliveries: 1, deadLetter: 'failed' }).create();
+    const orders = () => local.logs.log('orders');
+    await assert.rejects(orders().append(Buffer.from('tea')), { code: 'FENCED' });
+    await (isDeleted ? orders().delete() : orders().truncatePrefix(1));
+    await orders().append(Buffer.from('tea'));
+  }
+});

@@ -150,3 +150,9 @@ test('new code gets its logs at once, and is refused if they have another use', 
   await assert.rejects(undeclared.acquire(), OWNED);
   await undeclared.delete();
 });
+
+test('a machine that declares no events cannot emit among dead letters', async () => {
+  const running = new Running(declaring());
+  await machineClient(running.service).logs.log('jobs').group('g', { maxDeliveries: 1, deadLetter: 'ledger' }).create();
+  assert.match(running.call('pay', 1).join(), /^failed,.*only the dead letters/);
+});

@@ -85,8 +85,14 @@ export class Group {
 
   /** Whether what is appended to that log may come to lie among the letters that the group would send back. */
   keepsLettersIn(name: string): boolean {
-    const { log, from, end } = this.#letters;
-    return name === this.settings.deadLetter || (name === log && from < end);
+    return name === this.settings.deadLetter || (name === this.#letters.log && this.#hasLetters());
+  }
+
+  /** Whether a letter is left that was neither sent back, nor trimmed or deleted with its log. */
+  #hasLetters(): boolean {
+    const { log, logId, from, end } = this.#letters;
+    const { id, records } = this.#logs.at(log);
+    return id === logId && Math.max(from, records.firstIndex) < end;
   }
 
   /** Reserves up to `max` records, the oldest first, or one suspect. Returns whether there was any. */
@@ -299,8 +305,8 @@ export class Group {
     const { id: logId, records } = this.#logs.at(log);
     const isSame = logId === this.#letters.logId;
     if (!isSame) for (const index of this.#sentBack.keys()) this.#sentBack.set(index, 0);
-    const { from, end } = this.#letters;
-    this.#letters = { log, logId, from: isSame && from < end ? from : records.nextIndex - 1, end: records.nextIndex };
+    const from = isSame && this.#hasLetters() ? this.#letters.from : records.nextIndex - 1;
+    this.#letters = { log, logId, from, end: records.nextIndex };
   }
 
   #locate({ firstIndex }: Span, index: number): Located {

@@ -42,10 +42,11 @@ export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => 
 const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
 
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
-  const { nowMillis } = recent;
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
   const outline = await ask(Uint8Array.of(TYPED_QUERY.outline));
   const probes: Uint8Array[] = [Buffer.concat([Uint8Array.of(TYPED_QUERY.checkOutline), outline.value])];
+  if (recent === null) return probes;
+  const { nowMillis } = recent;
   const commands = lastCalls(recent.commands, TYPED_COMMAND.calls);
   const timers = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.timerProbes))).value) as Probe[];
   const made: Probe[] = [

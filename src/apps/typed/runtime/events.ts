@@ -119,8 +119,9 @@ export class Events {
   }
 
   #objection(name: string, bytes: Uint8Array | null, nowMillis: number): string | null {
-    const { streams } = this.#table;
+    const { streams, groups } = this.#table;
     const log = this.#table.at(name);
+    if (!log.isOwned && groups.keepLettersIn(name)) return 'takes only the dead letters of a group; emit to another';
     if (log.id === 0 || streams.isExpired(log.id, nowMillis))
       return this.#table.admits(this.#pending.size + 1) ? null : 'cannot be made: there are too many logs';
     if (log.isClosed) return 'is closed; delete it, or emit to another';

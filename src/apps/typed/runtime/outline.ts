@@ -23,12 +23,14 @@ export interface Outline {
   readonly shape: Shape;
   /** Digests of what the migrations make of the last kept state, by the path of each top-level field. */
   readonly migrated: Map<string, string>;
+  /** The same of `state()`; empty if nothing was migrated. */
+  readonly defaults: Map<string, string>;
 }
 
 export const outlineOf = (definition: CheckedDefinition, parts: Parts): Outline => ({
   version: definition.version,
   shape: shapeOf(definition),
-  migrated: migratedDigests(definition, parts),
+  ...digestsOf(definition, parts),
 });
 
 /** Throws, with the remedy, if this code differs from the `old` one in a way that only a migration could bring to the state. */
@@ -36,8 +38,11 @@ export function checkOutline(definition: CheckedDefinition, parts: Parts, old: O
   const { version } = definition;
   if (version !== old.version) return;
   const raise = `add a migration to \`version: ${version + 1}\``;
-  for (const [path, digest] of migratedDigests(definition, parts)) {
-    if ((old.migrated.get(path) ?? digest) === digest) continue;
+  const { migrated, defaults } = digestsOf(definition, parts);
+  for (const [path, digest] of migrated) {
+    const before = old.migrated.get(path) ?? digest;
+    // A default may change at any time, although a migration that begins with `...state()` passes it on.
+    if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const goBack = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(
       `the migration to version ${version} now gives another ${path}, but it has run already; to run it again, ${goBack}; to keep the state, ${raise}`,
@@ -84,11 +89,15 @@ function shapeOf(definition: CheckedDefinition): Shape {
   return visit(initialStore(definition).copy(), 0);
 }
 
-/** By field, since a migration that begins with `...state()` also returns those that were added later. */
-function migratedDigests(definition: CheckedDefinition, { kept }: Parts): Map<string, string> {
+function digestsOf(definition: CheckedDefinition, { kept }: Parts): Pick<Outline, 'migrated' | 'defaults'> {
   const past = kept.newest(MAX_KEPT_BYTES);
   const store = past && migratedAgain(past, definition);
-  if (store === null) return new Map();
+  if (store === null) return { migrated: new Map(), defaults: new Map() };
+  return { migrated: digestsByField(store), defaults: digestsByField(initialStore(definition)) };
+}
+
+/** By field, since a migration may also return those that were added later. */
+function digestsByField(store: Store): Map<string, string> {
   const state = store.copy() as Fields;
   if (kindInWords(state) !== OBJECT || Object.keys(state).length > MAX_SHAPE_FIELDS)
     return new Map([['state', store.digest()]]);

@@ -43,13 +43,14 @@ export async function tryCode(
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
-  const attempt = (queries: readonly Uint8Array[]): Promise<boolean> =>
+  const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
       const before = await countBlocks(copy.blocks(), Number.POSITIVE_INFINITY);
       const calls = { commands: recent?.commands ?? [], queries, nowMillis: copy.base?.timestampMillis ?? 0 };
-      const isProbing = runtime !== null && queries.length > 0;
-      const probes = isProbing ? await unlessItDies(runtime.probesFor(calls, (query) => answerOf(host, query))) : [];
+      const ask = (query: Uint8Array) => answerOf(host, query);
+      const probes =
+        prober === null ? [] : await unlessItDies(prober.probesFor(queries.length > 0 ? calls : null, ask));
       if (probes === null) return false;
       if (runtime !== null) await inspect?.(host, 'before');
       return await blameNewCode(to, async () => {
@@ -65,7 +66,8 @@ export async function tryCode(
     });
   // No client may ever ask the empty query, or what a probe asks, so it is no fault to die of it.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
-  if (!(await attempt(queries).catch(blameOldCode(to)))) await attempt([]);
+  const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
+  if (!isTried) await attempt([], null);
   // It depends on the log alone, so one worker is enough.
   if (runtime !== null && worker.driver.core.role === 'leader')
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));

@@ -102,6 +102,13 @@ test('another shape is refused without a new version', async () => {
   await probed(old, { ...first, count: 1, limits: { week: undefined }, owner: 'ada', fees: { wire: 1 } });
 });
 
+test('the shape is checked even if no call may be probed', async () => {
+  const old = new Running(machine({ users: [] }));
+  const [probe, ...others] = await probesFor(null, async (query) => old.machine.read(query));
+  assert.deepEqual(others, []);
+  assert.throws(() => deploy(old, { users: new Set() }).machine.read(probe!), /users is an array/);
+});
+
 test('a correction of a migration that has run is refused, since it would correct nothing', async () => {
   const times =
     (factor: number, more = {}) =>
@@ -109,6 +116,11 @@ test('a correction of a migration that has run is refused, since it would correc
   const wrong = deploy(new Running(machine({ euros: 5 })), { cents: 0 }, times(10));
   await assert.rejects(probed(wrong, { cents: 0 }, times(100)), /another state\.cents.*scriptorium rollback 1/);
   await probed(wrong, { cents: 0, fees: 1 }, times(10, { fees: 1 }));
+  await probed(
+    deploy(wrong, { cents: 0, fees: 1 }, times(10, { fees: 1 })),
+    { cents: 0, fees: 2 },
+    times(10, { fees: 2 }),
+  );
   await probed(deploy(wrong, { euros: 0 }), { cents: 0 }, times(100));
 });
 
