@@ -32,6 +32,8 @@ const IDLE_TIMEOUT_MILLIS = 3_600_000;
 /** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
+/** A simulation makes much garbage that lives for a few of its steps. */
+const LARGE_YOUNG_GENERATION = ['--min-semi-space-size=64', '--max-semi-space-size=64'];
 const CODE_CACHE = join(ROOT, 'scripts', 'code-cache');
 const TICKS_PER_SECOND = 100;
 
@@ -89,7 +91,8 @@ function takeCpuSeconds() {
 /** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
 async function runFile(file, prefix) {
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
-  const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
+  const flags = onlyComputes(file) ? LARGE_YOUNG_GENERATION : [];
+  const [command, ...args] = [...prefix, process.execPath, ...flags, '--test-reporter=spec', compiled];
   const child = spawn(command, args, { cwd: ROOT, env: environmentOf(file), stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const pipes = [child.stdout, child.stderr];
@@ -146,9 +149,11 @@ const computing = files.filter(onlyComputes);
 const queues = [files.filter((file) => !onlyComputes(file) && !mostlyWaits(file)), waiting, computing];
 // Tests of real processes often wait, and that time goes to the simulator. A soak runs one at a time: its loads fill the machine.
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
+// In the end, one slot leaves its processor to the idle one, whose last file would else wait for all others and then run alone.
+const secondQueues = hasIdleSlot ? queues.slice(0, -1) : queues;
 const slots = [
   [queues],
-  ...(isSoak ? [] : [[queues], [[waiting]]]),
+  ...(isSoak ? [] : [[secondQueues], [[waiting]]]),
   ...(hasIdleSlot ? [[[computing], LOWEST_PRIORITY]] : []),
 ];
 await Promise.all(slots.map((slot) => runSlot(...slot)));

@@ -119,7 +119,7 @@ export const RUNS = {
 };
 
 /** The files that take longest start first, in this order, so that none of them runs alone in the end. */
-const LONGEST = ['native', 'model', 'tools/stress/stress', 'sim/system', 'e2e', 'crash', 'cli', 'tools', 'ops'];
+const LONGEST = ['sim/system', 'native', 'model', 'tools/stress/stress', 'e2e', 'crash', 'cli', 'tools', 'ops'];
 
 /** True if `name` is the test file `file`, with or without its ending, or a folder that contains it. */
 export const isNamed = (name, file) =>

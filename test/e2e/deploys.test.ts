@@ -11,7 +11,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { budget } from '../harness/tier.ts';
 import { buy, deployed, LONG, release, SAVING, startCluster, text } from '../node/worker/releases.ts';
 
-const DEPLOYS = budget(3, 30);
+const DEPLOYS = budget(2, 30);
 const CALLERS = 8;
 const NOTHING = new Uint8Array(0);
 

@@ -117,7 +117,7 @@ const FED = workerTiming({}).maxFedLearners;
 /** A leader, those it feeds, and two that it does not. */
 const WORKERS = 1 + FED + 2;
 /** In a soak, every worker that is fed, and might be, is killed. */
-const KILLS = budget(2, WORKERS - 1);
+const KILLS = budget(1, WORKERS - 1);
 
 /** Every worker has applied what the leader has committed by now. */
 async function allApply(cluster: Cluster): Promise<void> {

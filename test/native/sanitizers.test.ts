@@ -22,9 +22,9 @@ const modes = [
   {
     mode: 'address',
     finds: 'bad memory and undefined behaviour',
-    names: budget(['journal_test', 'fault_test'], programsOf('test')),
+    names: budget(['journal_test'], programsOf('test')),
   },
-  { mode: 'thread', finds: 'races', names: WITH_THREADS },
+  { mode: 'thread', finds: 'races', names: budget(['driven_test', 'fast_path_thread_test'], WITH_THREADS) },
 ] as const;
 
 for (const { mode, finds, names } of modes) {

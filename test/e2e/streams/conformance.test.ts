@@ -1,9 +1,10 @@
-/** The public conformance suite of Durable Streams, against two workers of one cluster at once. */
+/** The public conformance suite of Durable Streams, against a worker that does not lead, and in a soak against the leader too. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { withCluster } from '../../harness/cluster.ts';
+import { budget } from '../../harness/tier.ts';
 
 /** All but those of subscriptions, which the suite skips by default. */
 const TESTS = 332;
@@ -38,9 +39,10 @@ async function runSuite(address: string, parity: number): Promise<{ passed: numb
   return { passed: numPassedTests, failures };
 }
 
-test('the conformance suite passes against the leader and against another worker', () =>
+test('the conformance suite passes', () =>
   withCluster({ scribes: 3, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
-    await cluster.leader();
-    const results = await Promise.all(cluster.workers.map(({ http }, position) => runSuite(http, position)));
+    const leader = await cluster.leader();
+    const workers = cluster.workers.filter(({ id }) => budget(id !== leader.id, true));
+    const results = await Promise.all(workers.map(({ http }, position) => runSuite(http, position)));
     for (const result of results) assert.deepEqual(result, { passed: TESTS, failures: [] });
   }));

@@ -79,7 +79,7 @@ for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
     for (const fault of faults) assert.ok(stdout.includes(`${fault}: `), stdout);
   });
 
-const FAULTS_WITH_TLS: readonly FaultName[] = budget(['power-loss', 'full-disk'], FAULT_NAMES);
+const FAULTS_WITH_TLS: readonly FaultName[] = budget(['full-disk'], FAULT_NAMES);
 
 test(`with TLS under ${FAULTS_WITH_TLS.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };
