@@ -75,7 +75,9 @@ export interface MachineOptions {
 }
 
 export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOptions, 'execArgv'> {
-  /** True for a state machine that serves nobody: it gets less processor time than others. */
+  /** It is a second copy of the state, and serves nobody. */
+  readonly isCopy?: boolean;
+  /** Its thread has a lower priority than the process. */
   readonly isBackground?: boolean;
   /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
   readonly library?: CodeLibrary;
@@ -140,7 +142,7 @@ export class MachineHost {
     this.#thread = new MachineThread({
       ...options,
       gauge: this.#gauge,
-      isCopy: options.isBackground === true,
+      isCopy: options.isCopy === true,
       replied: (reply) => this.#replied(reply),
       died: (cause) => this.#died(cause),
     });
@@ -453,12 +455,20 @@ export class MachineHost {
   }
 
   async #load(): Promise<void> {
-    const { options, services, isBackground = false } = this.#options;
+    const { options, services, isCopy = false, isBackground = false } = this.#options;
     const { own, home } = this.library;
     try {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
       const code = { program: await this.library.programOf(own), home: home.href, services };
-      const loaded = await this.#run({ kind: 'load', run: this.#nextRun++, ...code, options, isBackground, ...shared });
+      const loaded = await this.#run({
+        kind: 'load',
+        run: this.#nextRun++,
+        ...code,
+        options,
+        isCopy,
+        isBackground,
+        ...shared,
+      });
       const { refusal, canSnapshot, requiredServices } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;

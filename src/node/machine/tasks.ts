@@ -57,7 +57,9 @@ export interface LoadTask {
   readonly home: string;
   readonly options: unknown;
   readonly services: readonly string[] | undefined;
-  /** True if the thread is to get less processor time than others. */
+  /** It is a second copy of the state, and serves nobody. */
+  readonly isCopy: boolean;
+  /** Its thread has a lower priority than the process. */
   readonly isBackground: boolean;
   /** Shared memory where the thread records which command or query it is working on. */
   readonly crashLocation: SharedArrayBuffer;

@@ -1,5 +1,5 @@
 /** Runs in the state machine's thread. If a task throws, the host ends the thread: its state cannot be trusted. */
-import { constants, setPriority } from 'node:os';
+import { constants, getPriority, setPriority } from 'node:os';
 import { types } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import { receiveBlocks } from './block-feed.ts';
@@ -188,14 +188,20 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   }
 }
 
+/** On Linux, of this thread alone. It is relative: a process that runs at a low priority may not raise it to a fixed one. */
+function lowerPriority(): void {
+  const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
+  setPriority(Math.min(getPriority() + PRIORITY_BELOW_NORMAL, PRIORITY_LOW));
+}
+
 async function load(task: LoadTask): Promise<LoadOutcome> {
-  if (task.isBackground) setPriority(0, constants.priority.PRIORITY_BELOW_NORMAL); // on Linux, 0 means this thread alone
+  if (task.isBackground) lowerPriority();
   gauge = new MemoryGauge(task.gauge);
   meter = new MemoryMeter(gauge);
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return outcomeOf(machine);
   crashLocation = new CrashLocation(task.crashLocation);
-  meter.kind = task.isBackground ? 'copy' : kindOf(machine);
+  meter.kind = task.isCopy ? 'copy' : kindOf(machine);
   runner = new Runner(machine, crashLocation);
   return outcomeOf(machine);
 }

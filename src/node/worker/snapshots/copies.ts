@@ -27,15 +27,20 @@ export interface Rebuilt {
   readonly start: Snapshot | null;
 }
 
+/** Only a snapshot runs at a low priority. Writes wait for the end of a trial, which a busy host would put off tenfold. */
+export type Purpose = 'snapshot' | 'trial';
+
 export class Copies {
   readonly worker: RunningWorker;
   readonly live: MachineHost;
   readonly #duty: DutyCycle;
+  readonly #isBackground: boolean;
 
   /** The work is spread over time until the log has grown by `urgentBytes`. */
-  constructor(worker: RunningWorker, urgentBytes: number) {
+  constructor(worker: RunningWorker, urgentBytes: number, purpose: Purpose) {
     const { driver, options, host } = worker;
     this.worker = worker;
+    this.#isBackground = purpose === 'snapshot';
     this.live = host.asThread();
     const before = driver.committedBytes;
     this.#duty = new DutyCycle(systemClock, {
@@ -53,7 +58,8 @@ export class Copies {
     const { options, members, signal } = this.worker;
     const { access, poison } = options;
     const source = { access, scribes: members.scribeAddresses, signal };
-    const copy = await Shadow.start({ ...this.live.optionsOfCopy, standIn }, { source, poison, duty: this.#duty });
+    const machine = { ...this.live.optionsOfCopy, standIn, isBackground: this.#isBackground };
+    const copy = await Shadow.start(machine, { source, poison, duty: this.#duty });
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);
     try {

@@ -63,7 +63,7 @@ export class Shadow {
 
   /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
   static async start(machine: MachineHostOptions, options: ShadowOptions): Promise<Shadow> {
-    return new Shadow(await MachineHost.start({ ...machine, isBackground: true }), options);
+    return new Shadow(await MachineHost.start({ ...machine, isCopy: true }), options);
   }
 
   /** What the state stands for; null before the first log entry. */

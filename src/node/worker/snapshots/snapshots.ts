@@ -16,7 +16,7 @@ import { computesAlike } from '../replay/node-version.ts';
 import type { ReplayGuard } from '../replay/replay-guard.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
-import { Copies, NoCopy } from './copies.ts';
+import { Copies, NoCopy, type Purpose } from './copies.ts';
 import type { Shadow } from './shadow.ts';
 import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
@@ -96,7 +96,7 @@ export class Snapshots {
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
       this.#check();
-      const copies = this.#copies();
+      const copies = this.#copies('snapshot');
       // The usual way meets the same trouble, and reports it.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
@@ -108,7 +108,7 @@ export class Snapshots {
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#inTurn(async () => {
       this.#check();
-      const copies = this.#copies();
+      const copies = this.#copies('trial');
       try {
         return await copies.withRebuilt(({ copy }) => use(copy));
       } catch (error) {
@@ -127,12 +127,12 @@ export class Snapshots {
    * it differs.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
+    return this.#inTurn(() => this.#copies('trial').withRebuilt(({ copy }) => use(copy), standIn));
   }
 
   /** Calls `use` with a throw-away state machine that has no state yet. */
   withEmptyCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.#copies().withEmpty(use));
+    return this.#inTurn(() => this.#copies('trial').withEmpty(use));
   }
 
   /** Resolves when all work that was begun has ended. */
@@ -155,7 +155,7 @@ export class Snapshots {
       this.#next = null;
       return this.#counted((storage) =>
         worker.host.copy === null
-          ? new SnapshotAttempt(this.#copies(), storage, queries).run()
+          ? new SnapshotAttempt(this.#copies('snapshot'), storage, queries).run()
           : takeEngineSnapshot(worker, worker.host.copy, storage),
       );
     });
@@ -182,8 +182,8 @@ export class Snapshots {
     }
   }
 
-  #copies(): Copies {
-    return new Copies(this.#worker, URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY));
+  #copies(purpose: Purpose): Copies {
+    return new Copies(this.#worker, URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY), purpose);
   }
 
   /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */

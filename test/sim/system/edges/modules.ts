@@ -96,6 +96,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       release: () => '6',
       cpus: () => [],
       totalmem: () => 8 * GIBIBYTE,
+      getPriority: () => 0,
       setPriority: () => {},
       constants: { priority: {} },
     }),
