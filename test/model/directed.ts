@@ -361,11 +361,11 @@ export const CLOSED: readonly Scope[] = [
     cast: { scribes: 3, workers: 1 },
     more: { ...FROM_THE_BEGINNING, crashes: 1 },
   },
-  { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
 ];
 
 /** As above, for minutes instead of seconds. Whatever comes of one crash comes of a crash of one of the three. */
 export const CLOSED_IN_SOAK: readonly Scope[] = [
+  { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
   crashOf('leader'),
   { ...crashOf('scribe'), joined: true },
   { ...crashOf('learner'), joined: true },

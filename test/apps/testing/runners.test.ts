@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { ROOT } from '../../harness/root.ts';
 import { writeTree } from '../../harness/temporary.ts';
+import { budget } from '../../harness/tier.ts';
 
 const testFile = (runner: string, head: string): string => `
   import assert from 'node:assert/strict';
@@ -62,7 +63,7 @@ test('node:test, with the imported definition', { skip: missing(NEW_NODE) }, asy
   assert.match(await run(files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
-for (const pool of ['forks', 'threads'])
+for (const pool of budget(['threads'], ['forks', 'threads']))
   test(`vitest, with the imported definition, two files at once in ${pool}`, async () => {
     const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
