@@ -32,8 +32,6 @@ const IDLE_TIMEOUT_MILLIS = 3_600_000;
 /** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
-/** A simulation makes much garbage that lives for a few of its steps. */
-const LARGE_YOUNG_GENERATION = ['--min-semi-space-size=64', '--max-semi-space-size=64'];
 const CODE_CACHE = join(ROOT, 'scripts', 'code-cache');
 const TICKS_PER_SECOND = 100;
 
@@ -91,8 +89,7 @@ function takeCpuSeconds() {
 /** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
 async function runFile(file, prefix) {
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
-  const flags = onlyComputes(file) ? LARGE_YOUNG_GENERATION : [];
-  const [command, ...args] = [...prefix, process.execPath, ...flags, '--test-reporter=spec', compiled];
+  const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
   const child = spawn(command, args, { cwd: ROOT, env: environmentOf(file), stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const pipes = [child.stdout, child.stderr];
