@@ -9,7 +9,9 @@ import { FileWriter } from './file-writer.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
-const PAGE_KEYS = 256;
+const NAMES_PER_READ = 256;
+/** Each takes a turn of the event loop. On a busy worker a long page misses its deadline, and keeps other requests waiting. */
+const PAGE_KEYS = 16;
 /** A directory has no order, so all its names pass by for each so many that are kept in memory. */
 const PASS_KEYS = 500_000;
 
@@ -73,7 +75,7 @@ export class FolderStore implements Store {
 
   #lowestKeys(folder: string, after: string, signal?: AbortSignal): Promise<string[]> {
     return this.#run('list', folder, signal, async (deadline) => {
-      const directory = await opendir(join(this.url, folder), { bufferSize: PAGE_KEYS }).catch(nullIfMissing);
+      const directory = await opendir(join(this.url, folder), { bufferSize: NAMES_PER_READ }).catch(nullIfMissing);
       let keys: string[] = [];
       for await (const { name } of directory ?? []) {
         deadline.signal.throwIfAborted();
