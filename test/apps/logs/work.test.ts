@@ -317,12 +317,12 @@ test('dead letters beyond the bound stay for the next call', async () => {
 
 test('a log that was given dead letters by mistake takes appends again once they are gone', async () => {
   for (const isDeleted of [false, true]) {
-    const { local, log, group } = await withJobs(1, { deadLetter: 'orders' });
+    const { local, log, group } = await withJobs(1, { deadLetter: 'sales' });
     await workOff(group, () => fail('IO_ERROR'));
     await log.group('mail', { maxDeliveries: 1, deadLetter: 'failed' }).create();
-    const orders = () => local.logs.log('orders');
-    await assert.rejects(orders().append(Buffer.from('tea')), { code: 'FENCED' });
-    await (isDeleted ? orders().delete() : orders().truncatePrefix(1));
-    await orders().append(Buffer.from('tea'));
+    const sales = () => local.logs.log('sales');
+    await assert.rejects(sales().append(Buffer.from('tea')), { code: 'FENCED' });
+    await (isDeleted ? sales().delete() : sales().truncatePrefix(1));
+    await sales().append(Buffer.from('tea'));
   }
 });
