@@ -210,10 +210,17 @@ Napi::Value OffsetInPage(const Napi::CallbackInfo& info) {
 Napi::Value Hold(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), HoldMemory()); }
 
 // The allocator of glibc keeps freed memory that lies below memory in use. That of musl gives it back by itself.
-void ReleaseFreedMemory(const Napi::CallbackInfo&) {
+Status TrimHeap() {
 #ifdef __GLIBC__
   malloc_trim(0);
 #endif
+  return {};
+}
+
+void ReleaseFreedMemorySync(const Napi::CallbackInfo&) { static_cast<void>(TrimHeap()); }
+
+Napi::Value ReleaseFreedMemory(const Napi::CallbackInfo& info) {
+  return Task::Start(info.Env(), TrimHeap, [](Napi::Env env) { return env.Undefined(); });
 }
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
@@ -234,6 +241,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["offsetInPage"] = Napi::Function::New<OffsetInPage>(env, "offsetInPage");
   exports["holdMemory"] = Napi::Function::New<Hold>(env, "holdMemory");
   exports["releaseFreedMemory"] = Napi::Function::New<ReleaseFreedMemory>(env, "releaseFreedMemory");
+  exports["releaseFreedMemorySync"] = Napi::Function::New<ReleaseFreedMemorySync>(env, "releaseFreedMemorySync");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");
   exports["inspect"] = Napi::Function::New<Inspect>(env, "inspect");
   return exports;

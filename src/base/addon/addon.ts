@@ -189,7 +189,8 @@ interface Addon {
   /** The address of the first byte, modulo 4096. */
   offsetInPage(bytes: Uint8Array): number;
   holdMemory(): number;
-  releaseFreedMemory(): void;
+  releaseFreedMemory(): Promise<void>;
+  releaseFreedMemorySync(): void;
   bootMillis(): number;
   tcpCounts(descriptor: number): TcpCounts | null;
 }
@@ -268,7 +269,10 @@ export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.s
 export const holdMemory: () => number = () => addon().holdMemory();
 
 /** Gives memory that native code has freed back to the kernel, which counts it against the process until then. */
-export const releaseFreedMemory: () => void = () => binary?.releaseFreedMemory();
+export const releaseFreedMemory: () => Promise<void> = async () => binary?.releaseFreedMemory();
+
+/** Not for the thread of the protocol: it takes about 150 ms for each GiB. */
+export const releaseFreedMemorySync: () => void = () => binary?.releaseFreedMemorySync();
 
 /**
  * Milliseconds since the machine was booted, including suspended time, with fractions. Never decreases. Without the binary

@@ -93,8 +93,9 @@ export class MachineThread {
   }
 
   /** What the allocator has kept of a copy would count as native memory of the state, and so twice. */
-  #forgetCopy(): void {
-    if (copies.delete(this)) releaseFreedMemory();
+  async #forgetCopy(): Promise<void> {
+    if (copies.has(this)) await releaseFreedMemory();
+    copies.delete(this);
   }
 
   /** Records why a thread died. Must run before the thread pool announces the death, as the reason is reported then. */
