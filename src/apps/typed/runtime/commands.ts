@@ -87,6 +87,15 @@ export class Commands {
     this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
 
+  /** Gives the outcome that the call would have, and changes nothing. */
+  rehearse(handler: Handler, call: Call, entry: Entry, isTimer: boolean): CallOutcome {
+    try {
+      return this.#run(handler, call, entry, isTimer, true);
+    } catch (error) {
+      return failureOf(error, call.name);
+    }
+  }
+
   #call(call: Call, entry: Entry): CallOutcome {
     if (call.key === '') return this.#attempt(call, entry);
     const { keys } = this.#parts;
@@ -115,12 +124,12 @@ export class Commands {
       if (handler === undefined) throw unknownName('command', name, commands);
       return this.#run(handler, call, entry, false);
     } catch (error) {
-      return error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
+      return failureOf(error, name);
     }
   }
 
   /** If it throws, nothing has changed. */
-  #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean): CallOutcome {
+  #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean, isRehearsal = false): CallOutcome {
     const { store, timers, events, kept } = this.#parts;
     const { name } = call;
     const trace = kept.isEmpty ? null : kept.trace(entry);
@@ -128,7 +137,7 @@ export class Commands {
     let outcome: CallOutcome;
     this.#entry = entry;
     try {
-      outcome = store.transact((state) => {
+      const change = (state: unknown): CallOutcome => {
         let result: unknown;
         try {
           result =
@@ -136,14 +145,16 @@ export class Commands {
               ? handler.run(state as never, input as never, this.#context as never)
               : trace.run(handler, state, input, this.#context);
         } catch (error) {
-          throw isTimer ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
+          throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
         // A timer never gets here at the bound: it waits in its queue.
         if (events.mustWait)
           throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
-      });
+      };
+      if (isRehearsal) throw new Ended(store.rehearse(change));
+      outcome = store.transact(change);
     } catch (error) {
       timers.rollBack();
       events.discard();
@@ -172,6 +183,9 @@ export class Commands {
     this.#parts.timers.after(entry.timestampMillis, millis, name, bytes, options.id);
   }
 }
+
+const failureOf = (error: unknown, name: string): CallOutcome =>
+  error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
 
 /** Carries an outcome out of a transaction, which it undoes. It is no Error, because refusals are common and stacks are slow. */
 class Ended {

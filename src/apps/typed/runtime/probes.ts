@@ -1,9 +1,8 @@
 /** The state machine's side of the trial of a deploy. Only copies of the state are asked; see format/probes.ts. */
 import { Entry } from '../../../service.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition, Handler } from '../format/definition.ts';
+import type { CheckedDefinition } from '../format/definition.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';
-import { Refusal } from '../format/refusal.ts';
 import { decodeValue } from '../values/index.ts';
 import { within } from './ambient.ts';
 import { Census } from './census.ts';
@@ -37,24 +36,11 @@ export function answerProbe(definition: CheckedDefinition, parts: Parts, probe: 
     : outcomeOf(OUTCOME.failed, `${name}: ${invalid}`);
 }
 
-/** A command that refuses changes nothing, so the transaction ends with a refusal. */
 function runAndUndo(definition: CheckedDefinition, parts: Parts, { of, name, input, nowMillis }: Probe): CallOutcome {
   const handler = of === 'timer' ? timerHandler(definition, name) : definition.commands[name];
   if (handler === undefined) return outcomeOf(OUTCOME.unknown, name);
-  let outcome: CallOutcome | undefined;
-  const run: Handler['run'] = (...given) => {
-    const result = handler.run(...given);
-    return of === 'timer' && !(result instanceof Promise) ? undefined : result;
-  };
-  const transact = (change: (state: unknown) => CallOutcome): never => {
-    outcome = parts.store.rehearse(change);
-    throw new Refusal('PROBED');
-  };
-  const rehearsing: Parts = Object.create(parts, { store: { value: { transact } } });
-  const commands = Object.assign(Object.create(null), definition.commands, { [name]: { ...handler, run } });
   const entry = new Entry(0, 0, nowMillis);
-  const [ended] = within(entry, () =>
-    new Commands({ ...definition, commands }, rehearsing).call([{ name, key: '', input }], entry),
+  return within(entry, () =>
+    new Commands(definition, parts).rehearse(handler, { name, key: '', input }, entry, of === 'timer'),
   );
-  return outcome ?? (ended as CallOutcome);
 }

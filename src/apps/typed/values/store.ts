@@ -50,36 +50,18 @@ export class Store<State = unknown> {
    * Drafts are of no use afterwards, so `change` encodes what it wants to return of them.
    */
   transact<Result>(change: (state: State) => Result): Result {
-    const transaction = this.#begin(true);
-    let committed = false;
-    try {
-      const result = change(transaction.lend(this.#root) as State);
-      this.#root = asRoot(this.#root, transaction);
-      this.#commits++;
-      committed = true;
-      return result;
-    } finally {
-      this.#busy = false;
-      transaction.end(committed);
-    }
+    return this.#change(new Transaction(true), change, true);
   }
 
   /** Like `transact`, but keeps nothing, and also throws if `change` stores NaN. */
   rehearse<Result>(change: (state: State) => Result): Result {
-    this.#refuseIfBusy();
-    const transaction = new Rehearsal(true);
-    try {
-      const result = change(transaction.lend(this.#root) as State);
-      asRoot(this.#root, transaction);
-      return result;
-    } finally {
-      transaction.end(false);
-    }
+    return this.#change(new Rehearsal(true), change, false);
   }
 
   /** Calls `read` with a read-only view of the state: every change throws a `TypeError`. */
   view<Result>(read: (state: State) => Result): Result {
-    const transaction = this.#begin(false);
+    this.#begin();
+    const transaction = new Transaction(false);
     try {
       const result = read(transaction.lend(this.#root) as State);
       transaction.refuseChangedLeaves();
@@ -111,10 +93,26 @@ export class Store<State = unknown> {
     }
   }
 
-  #begin(writable: boolean): Transaction {
+  #change<Result>(transaction: Transaction, change: (state: State) => Result, keeps: boolean): Result {
+    this.#begin();
+    let committed = false;
+    try {
+      const result = change(transaction.lend(this.#root) as State);
+      const root = asRoot(this.#root, transaction);
+      if (!keeps) return result;
+      this.#root = root;
+      this.#commits++;
+      committed = true;
+      return result;
+    } finally {
+      this.#busy = false;
+      transaction.end(committed);
+    }
+  }
+
+  #begin(): void {
     this.#refuseIfBusy();
     this.#busy = true;
-    return new Transaction(writable);
   }
 
   #refuseIfBusy(): void {
