@@ -52,7 +52,8 @@ export class BackgroundJobs {
       guard &&
       new Checkpointer(worker, guard, {
         isHeld: () => this.deploys.holdsWrites,
-        takeSnapshot: () => (this.snapshots.status.logBytes === null ? null : this.snapshots.takeApplied()),
+        takeSnapshot: () =>
+          this.snapshots.status.logBytes === null ? null : this.snapshots.urgently(() => this.snapshots.takeApplied()),
       });
     this.snapshots = new Snapshots(worker, guard, this.checkpointer);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);

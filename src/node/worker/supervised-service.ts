@@ -203,9 +203,8 @@ export class SupervisedService {
     return this.hooks?.flush !== undefined;
   }
 
-  /** Null if it has nothing to flush. */
-  flush(): Promise<void> | null {
-    return this.hooks?.flush === undefined ? null : this.#windDown('flush', this.hooks);
+  async flush(): Promise<void> {
+    if (this.canFlush) await this.#windDown('flush', this.hooks);
   }
 
   stop(): Promise<void> {

@@ -66,7 +66,9 @@ async function migrate(scene: Scene): Promise<void> {
   await commands.add!({ id: 'ada', cents: 500 }, { ...LONG, idempotencyKey: 'k' });
   await snapshot(scene);
   for (const [sound, slip, why] of SLIPS) await demandRefusal(swap(SECOND.replace(sound, slip)), 'slip-deployed', why);
-  await swap(SECOND);
+  // Each order holds writes for its last trial. Both holds must end, whichever order wins.
+  const both = [swap(SECOND), swap(SECOND)];
+  await Promise.all([Promise.any(both), Promise.allSettled(both)]);
   await demandRefusal(swap(SECOND.replace('it.balance', '{ cents: 0 }')), 'slip-deployed', /has run already/);
   await commands.add!({ id: 'ada', cents: 20 }, LONG);
   user.kill();

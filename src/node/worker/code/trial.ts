@@ -26,7 +26,7 @@ const MAX_BLOCKS = 256 * 1024;
 
 /** The state passes over as a snapshot of the old code, so whatever that forgets would be lost. */
 export async function proveOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
-  await snapshots.take().catch(blameOldCode(to));
+  await snapshots.urgently(() => snapshots.take()).catch(blameOldCode(to));
 }
 
 /**

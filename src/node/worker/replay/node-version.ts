@@ -25,7 +25,12 @@ export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
  * If the leader at `address` runs another version, has it take a snapshot, so that this worker need not replay what it has
  * answered. Never rejects: the leader's status tells of a failed snapshot, and the checkpoints guard the replay in its place.
  */
-export async function askOtherVersionForSnapshot(address: string, access: Access, signal: AbortSignal): Promise<void> {
+export async function askOtherVersionForSnapshot(
+  address: string,
+  access: Access,
+  signal: AbortSignal,
+  onAsking?: () => void,
+): Promise<void> {
   const peers = new Peers(access);
   try {
     const [leader] = await peers.workers([address]);
@@ -33,6 +38,7 @@ export async function askOtherVersionForSnapshot(address: string, access: Access
     // It has answered nothing yet, and may be looking for a worker of this version.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     if (leader.status.snapshots.logBytes === null) return;
+    onAsking?.();
     const link = await connectTo(address, access);
     const close = (): void => link.close();
     const cancel = systemClock.setTimer(signal.aborted ? 0 : SNAPSHOT_MILLIS, close);

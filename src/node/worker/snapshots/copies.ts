@@ -27,24 +27,21 @@ export interface Rebuilt {
   readonly start: Snapshot | null;
 }
 
-/** Only a snapshot runs at a low priority. Writes wait for the end of a trial, which a busy host would put off tenfold. */
-export type Purpose = 'snapshot' | 'trial';
-
 export class Copies {
   readonly worker: RunningWorker;
   readonly live: MachineHost;
   readonly #duty: DutyCycle;
-  readonly #isBackground: boolean;
+  readonly #isAwaited: () => boolean;
 
-  /** The work is spread over time until the log has grown by `urgentBytes`. */
-  constructor(worker: RunningWorker, urgentBytes: number, purpose: Purpose) {
+  /** Unless it is awaited, the work has a low priority, and is spread over time until the log has grown by `urgentBytes`. */
+  constructor(worker: RunningWorker, urgentBytes: number, isAwaited: () => boolean) {
     const { driver, options, host } = worker;
     this.worker = worker;
-    this.#isBackground = purpose === 'snapshot';
+    this.#isAwaited = isAwaited;
     this.live = host.asThread();
     const before = driver.committedBytes;
     this.#duty = new DutyCycle(systemClock, {
-      isUrgent: () => driver.committedBytes - before > urgentBytes,
+      isUrgent: () => isAwaited() || driver.committedBytes - before > urgentBytes,
       served: () => driver.committedBytes + options.metrics.reads,
     });
   }
@@ -58,7 +55,7 @@ export class Copies {
     const { options, members, signal } = this.worker;
     const { access, poison } = options;
     const source = { access, scribes: members.scribeAddresses, signal };
-    const machine = { ...this.live.optionsOfCopy, standIn, isBackground: this.#isBackground };
+    const machine = { ...this.live.optionsOfCopy, standIn, isBackground: !this.#isAwaited() };
     const copy = await Shadow.start(machine, { source, poison, duty: this.#duty });
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);

@@ -16,7 +16,7 @@ import { computesAlike } from '../replay/node-version.ts';
 import type { ReplayGuard } from '../replay/replay-guard.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
-import { Copies, NoCopy, type Purpose } from './copies.ts';
+import { Copies, NoCopy } from './copies.ts';
 import type { Shadow } from './shadow.ts';
 import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
@@ -32,6 +32,7 @@ export class Snapshots {
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
   #turn: Promise<unknown> = Promise.resolve();
+  #urgent = 0;
   /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
   #next: Promise<Snapshot> | null = null;
   /** The failures in a row, and the entry that the last attempt was to cover. */
@@ -96,7 +97,7 @@ export class Snapshots {
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
       this.#check();
-      const copies = this.#copies('snapshot');
+      const copies = this.#copies();
       // The usual way meets the same trouble, and reports it.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
@@ -106,9 +107,8 @@ export class Snapshots {
 
   /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(async () => {
+    return this.#forTrial(async (copies) => {
       this.#check();
-      const copies = this.#copies('trial');
       try {
         return await copies.withRebuilt(({ copy }) => use(copy));
       } catch (error) {
@@ -127,12 +127,25 @@ export class Snapshots {
    * it differs.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.#copies('trial').withRebuilt(({ copy }) => use(copy), standIn));
+    return this.#forTrial((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
   }
 
   /** Calls `use` with a throw-away state machine that has no state yet. */
   withEmptyCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.#copies('trial').withEmpty(use));
+    return this.#forTrial((copies) => copies.withEmpty(use));
+  }
+
+  /**
+   * Copies run at a low priority and rest between their steps, so a busy host puts them off tenfold. They do not while `work`
+   * runs: a deploy or a stop waits for it, perhaps with writes held. A copy that is ahead of it stops resting too.
+   */
+  async urgently<T>(work: () => Promise<T>): Promise<T> {
+    this.#urgent++;
+    try {
+      return await work();
+    } finally {
+      this.#urgent--;
+    }
   }
 
   /** Resolves when all work that was begun has ended. */
@@ -155,7 +168,7 @@ export class Snapshots {
       this.#next = null;
       return this.#counted((storage) =>
         worker.host.copy === null
-          ? new SnapshotAttempt(this.#copies('snapshot'), storage, queries).run()
+          ? new SnapshotAttempt(this.#copies(), storage, queries).run()
           : takeEngineSnapshot(worker, worker.host.copy, storage),
       );
     });
@@ -182,8 +195,13 @@ export class Snapshots {
     }
   }
 
-  #copies(purpose: Purpose): Copies {
-    return new Copies(this.#worker, URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY), purpose);
+  #copies(): Copies {
+    const urgentBytes = URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY);
+    return new Copies(this.#worker, urgentBytes, () => this.#urgent > 0);
+  }
+
+  #forTrial<T>(work: (copies: Copies) => Promise<T>): Promise<T> {
+    return this.urgently(() => this.#inTurn(() => work(this.#copies())));
   }
 
   /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */

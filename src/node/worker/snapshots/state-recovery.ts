@@ -58,6 +58,8 @@ export class StateRecovery {
   #needs: Index;
   #isBusy = false;
   #hasAskedLeader = false;
+  /** The leader whose snapshot is awaited. */
+  #asked: string | null = null;
   #restoring: Restoring | null = null;
   #whyWaiting: string | null = null;
   /** The newest configuration that a scribe has told. */
@@ -74,6 +76,11 @@ export class StateRecovery {
   /** Says how far the restoring of a snapshot has come, which takes long for a large state. Null if none is under way. */
   get underWay(): ScriptoriumError | null {
     if (this.#whyWaiting !== null) return new ScriptoriumError('NO_QUORUM', this.#whyWaiting);
+    if (this.#asked !== null)
+      return new ScriptoriumError(
+        'NO_LEADER',
+        `this worker waits for a snapshot from ${this.#asked}, which runs another version of Node.js; wait, or ask another worker`,
+      );
     if (this.#restoring === null) return null;
     const { snapshot, address, readBytes } = this.#restoring;
     const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} are read from ${address}`;
@@ -118,7 +125,10 @@ export class StateRecovery {
     const { access, host, needs } = this.#options;
     if (this.#hasAskedLeader || needs > 0 || !host.canSnapshot || !runsUserCode(host)) return;
     this.#hasAskedLeader = true;
-    await askOtherVersionForSnapshot(address, access, this.#ending.signal);
+    await askOtherVersionForSnapshot(address, access, this.#ending.signal, () => {
+      this.#asked = address;
+    });
+    this.#asked = null;
   }
 
   /** Returns null for the log from its first entry on, and undefined if there is nothing to start from now. */
