@@ -13,7 +13,7 @@ export const KERNEL: readonly string[] = ['base', 'core', 'wire', 'storage', 'ne
  * The folders of src/. Each imports only those before it, except `apps`, which imports only itself and the package's entry
  * points, as a user's code would.
  */
-export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'tools', 'cli'];
+export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'embed', 'tools', 'cli'];
 
 /**
  * Folders that may not import each other: the two roles meet only in messages, a scribe runs no user's code, and a worker
