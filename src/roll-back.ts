@@ -4,7 +4,7 @@ import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollbac
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 import { checkArgument, integer, optionsCheck, required, rule } from './base/options.ts';
 import type { MachineCode } from './core/types.ts';
-import { ADDRESSES } from './net/rpc/option-rules.ts';
+import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
 import { Client } from './node/client/client.ts';
@@ -29,7 +29,7 @@ export interface RollbackOptions {
 }
 
 const checkOptions = optionsCheck<RollbackOptions>({
-  workers: required(ADDRESSES),
+  workers: required(WORKER_ADDRESSES),
   tls: TLS,
   module: rule('a URL', (value) => value instanceof URL),
 });

@@ -14,7 +14,7 @@ import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../c
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
 import { entriesIn, PROTOCOL_MIN, protocolOf, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
-import { addressOf, isAnyHost } from '../address.ts';
+import { addressOf, hostAndPort, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
@@ -169,8 +169,10 @@ export class Links {
     this.#troubles = options.troubles ?? new Troubles(options.log, options.clock);
     this.#identity = options.identity;
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
+    const servers = options.transport.sharesPort === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
-    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptorBudget('links', wanted) / descriptorsEach));
+    const descriptors = descriptorBudget('links', servers * wanted) / servers;
+    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptors / descriptorsEach));
     const maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
     this.#limiter = new ConnectionLimiter({ capacity: maxLinks, evict: (link) => link.abort() });
     this.#clients = new ClientLimits(maxLinks);
@@ -182,7 +184,7 @@ export class Links {
   /** Opens this node's port. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in (N07). */
   async listen(at: { readonly host: string; readonly port: number }): Promise<Listener> {
     checkHost(at.host, `this ${this.#identity.role}`, this.#options.security ?? LOOPBACK_ONLY);
-    if (isAnyHost(at.host) && this.#identity.address === addressOf(at.host, at.port))
+    if (isAnyHost(at.host) && hostAndPort(this.#identity.address ?? '') === addressOf(at.host, at.port))
       throw new ScriptoriumError('BAD_OPTION', `others cannot find a server at ${at.host}: advertise its address, too`);
     const listener = await this.#options.transport.listen({
       host: at.host,

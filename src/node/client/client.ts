@@ -6,12 +6,13 @@ import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import type { MembershipChange } from '../../core/membership.ts';
+import { workerAt } from '../../net/address.ts';
 import { callerKey } from '../../net/links/client-limits.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
-import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { CLUSTER_ID, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { TicketReader } from '../../net/rpc/tickets.ts';
@@ -91,7 +92,7 @@ const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER
 const CHANGE_DEADLINE_MILLIS = 60_000;
 
 const checkOptions = optionsCheck<ClientOptions>({
-  workers: required(ADDRESSES),
+  workers: required(WORKER_ADDRESSES),
   discover: BOOLEAN,
   responseTimeoutMillis: rule(
     'a number of milliseconds, 100 to 60000',
@@ -521,7 +522,9 @@ class NearWorker {
     const { access, responseTimeoutMillis, addresses } = this.#options;
     const { signal } = this.#closing;
     for (const address of shuffled(addresses())) {
-      const connection = await connectTo(address, access, { responseTimeoutMillis, signal }).catch(() => null);
+      const connection = await connectTo(workerAt(address), access, { responseTimeoutMillis, signal }).catch(
+        () => null,
+      );
       if (connection !== null && (await this.#suits(connection)) && !signal.aborted) {
         this.#connection = connection;
         return;

@@ -12,7 +12,7 @@ import { Links } from '../../net/links/links.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import type { OpenedSecurity, SharingSecurity } from '../../net/security.ts';
 import { hostStatus } from '../../net/status/process-status.ts';
@@ -183,8 +183,8 @@ export class ScribeNode {
     const log = options.logger ?? silentLogger;
     // Reject bad options before any file or port is opened.
     const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
-    const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'scribe');
-    const reachedAt = options.advertise ?? addressOf(options.host, options.port);
+    const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'scribe', options.share);
+    const reachedAt = advertisedBy(options);
     let fail: (error: unknown) => void = () => {};
     const failed = new Promise<unknown>((resolve) => {
       fail = resolve;

@@ -9,11 +9,10 @@ import { checkServerRuntime } from '../../base/runtime.ts';
 import { Troubles } from '../../base/troubles/troubles.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
-import { addressOf } from '../../net/address.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES } from '../../net/rpc/option-rules.ts';
-import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
@@ -176,7 +175,7 @@ export abstract class BareWorker implements LogService {
         engineFault: this.#current?.host.whyNotReady,
       };
     }, this.#log);
-    this.address = options.advertise ?? addressOf(options.host, options.port);
+    this.address = advertisedBy(options);
     this.failed = new Promise((resolve) => {
       this.#fail = resolve;
     });
@@ -200,7 +199,7 @@ export abstract class BareWorker implements LogService {
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
-      const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker');
+      const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker', options.share);
       const machine = isEngine(given)
         ? given
         : {

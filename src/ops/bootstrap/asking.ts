@@ -27,7 +27,7 @@ const MAX_CONNECTIONS = 128;
 export type Heard = Answer & { readonly localHost?: string | undefined };
 
 export const answerPeers = (
-  at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log'>,
+  at: Pick<PortOptions, 'host' | 'port' | 'share' | 'security' | 'log'>,
   answer: () => Answer,
 ): Promise<Port> =>
   openPort({

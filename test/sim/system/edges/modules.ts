@@ -3,6 +3,7 @@ import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32c, sumBlocks } from '../../../../src/base/addon/addon.ts';
+import type { selectTransport } from '../../../../src/net/links/transport/select.ts';
 import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/code.ts';
 import { ALARMS, alarmsIn } from './alarms.ts';
 import type { Descriptor } from './folder.ts';
@@ -43,7 +44,8 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       openStore: (url: string) => (url === EXPORT_URL ? world.exported : world.bucket).storeOf(owner),
     }),
     'simulated:net/links/transport/select.js': () => ({
-      selectTransport: async () => world.network.transportOf(owner),
+      selectTransport: async (...[, , , share]: Parameters<typeof selectTransport>) =>
+        world.network.transportOf(owner, share?.role),
     }),
     'simulated:node/machine/bundle.js': () => ({
       async bundleModule(module: URL): Promise<Bundle> {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { type ConnectionOptions, connect } from 'node:tls';
-import { isNativeHello } from '../../../src/net/tls/native-socket.ts';
+import { isNativeHello } from '../../src/net/first-bytes.ts';
 
 const helloOf = (options: ConnectionOptions): Promise<Buffer> =>
   new Promise((write) => connect({ ...options, socket: new Duplex({ read() {}, write }) }));
