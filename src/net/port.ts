@@ -19,7 +19,9 @@ import type { Credentials } from './tls/credentials.ts';
 import { explainTls } from './tls/explain.ts';
 import { NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
 
+/** What `openPort` takes. */
 export interface PortOptions {
+  /** The address to listen on. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
@@ -28,6 +30,7 @@ export interface PortOptions {
    * @internal
    */
   readonly share?: PortShare | undefined;
+  /** Whether connections need TLS, and with which certificate. */
   readonly security: Security;
   /**
    * Whether a caller without a certificate is accepted over TLS.
@@ -78,8 +81,11 @@ export interface PortOptions {
   readonly troubles?: Pick<Troubles, 'report'> | undefined;
 }
 
+/** A listening port, as `openPort` returns it. */
 export interface Port {
+  /** The address that it listens on. */
   readonly host: string;
+  /** Its number, also if the system has chosen it. */
   readonly port: number;
   /** Marks a connection as known. It then keeps its place. */
   admit(socket: Socket): void;

@@ -29,6 +29,7 @@ export interface InspectReport {
   readonly report: RecoveryReport;
   /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
   readonly damage: readonly DamagedRange[];
+  /** `torn`: opening drops unfinished writes, which were never acknowledged. `refused`: see `failure`. */
   readonly verdict: 'clean' | 'torn' | 'refused';
   /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */
   readonly failure: { readonly error: ScriptoriumError; readonly file?: string; readonly offset?: number } | null;

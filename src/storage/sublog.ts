@@ -81,6 +81,7 @@ export class LogCountLimit {
 
 /** What `read` and `follow` yield. */
 export interface LogEntry {
+  /** Its position in the log, from 1. */
   readonly index: number;
   /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
   readonly bytes: Uint8Array;

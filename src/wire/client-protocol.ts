@@ -99,7 +99,9 @@ interface QueryReply {
 export interface Settings {
   /** Absent while the leader chooses the size by the load. */
   readonly maxBatchBytes?: number;
+  /** How many batches the leader sends before the first of them is committed. */
   readonly maxBatchesInFlight?: number;
+  /** The size up to which a scribe gathers records for one group commit. */
   readonly maxBlockBytes?: number;
   /** Always 1 without io_uring. */
   readonly blocksInFlight?: number;

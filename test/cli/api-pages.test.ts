@@ -1,20 +1,14 @@
-/**
- * The pages in docs/reference/api: the blocks of a page are one program, which prints what the comments `// →` say. The
- * examples in docstrings are compiled with them, against the types that an installed package has.
- */
+/** The examples in docstrings, which the API reference shows, compile against the types that an installed package has. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { before, describe, test } from 'node:test';
+import { test } from 'node:test';
 import * as hosting from '../../src/hosting.ts';
 import * as main from '../../src/index.ts';
-import { reservePortBlock } from '../../src/net/free-ports.ts';
 import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { compile, programsIn, runProgram } from './document-programs.ts';
-
-const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
+import { compile } from './document-programs.ts';
 
 const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name) => !(name in main));
 
@@ -56,28 +50,10 @@ function docstringExamples(ofTyped: boolean): string {
   return examples.join('\n');
 }
 
-/** What a page says that its program prints, a line each. */
-const promised = (program: string): string[] => [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);
-
-describe('the API pages', { timeout: 120_000 }, () => {
-  const folder = temporaryDirectory();
-  const blocksOf = (page: string): string[] => programsIn(`docs/reference/api/${page}.md`);
-  const programs = Object.fromEntries(PAGES.map((page) => [page, blocksOf(page).join('\n')]));
-
-  before(async () => {
-    const others = {
-      counter: blocksOf('machine')[0]!,
-      seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
-      examples: GIVEN + docstringExamples(false),
-      'typed-examples': GIVEN_TYPED + docstringExamples(true),
-    };
-    await compile(folder, await reservePortBlock(), { ...programs, ...others });
-  });
-
-  for (const page of PAGES)
-    test(`${page}.md prints what it says`, async () => {
-      const lines = promised(programs[page]!);
-      assert.ok(lines.length > 0);
-      assert.deepEqual((await runProgram(folder, page)).trimEnd().split('\n'), lines);
-    });
-});
+test('the examples in docstrings compile', { timeout: 120_000 }, () =>
+  compile(temporaryDirectory(), 7100, {
+    seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
+    examples: GIVEN + docstringExamples(false),
+    'typed-examples': GIVEN_TYPED + docstringExamples(true),
+  }),
+);

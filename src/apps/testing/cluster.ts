@@ -71,6 +71,7 @@ export interface TestCluster<Of extends Machine = Machine> {
   readonly service: LogService;
   /** `host:port` of the workers, for `Client.connect`. */
   readonly workers: readonly string[];
+  /** The cluster's time, which the test moves to make timers fire. */
   readonly clock: TestClock;
   /**
    * Ends the leading worker without notice. Resolves when the other one leads, and the first is back with a state that it

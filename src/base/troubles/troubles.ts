@@ -20,9 +20,11 @@ export type Severity = 'bad' | 'warning';
 export interface TroubleKind {
   /** A fixed name, which stays when the trouble gets worse. It is a label of the metric `scriptorium_findings`. */
   readonly code: string;
+  /** How `check` ranks it. */
   readonly severity: Severity;
   /** What follows from it, and what helps; each is a clause without a full stop. */
   readonly costs: string;
+  /** What an operator should do. */
   readonly remedy: string;
   /**
    * What it is about. A worker that has not yet noticed the end of its leadership is not heard about the `cluster`.

@@ -73,6 +73,7 @@ export interface LinksOptions {
   configuration?(): Configuration | undefined;
 }
 
+/** The connections of one server. */
 export interface LinksStatus {
   /** What serves those links of this node that are not native: `uws`, `ws`, or `tls`, which is ws with certificates. */
   readonly transport: string;
@@ -85,6 +86,7 @@ export interface LinksStatus {
   readonly nativeUnavailableReason?: string | null;
   /** The ids of the servers of the other role whose link is not native at both ends. Absent in the status of an older server. */
   readonly notNativeWith?: readonly string[];
+  /** The servers that it has a link to, with the bytes that wait to be sent to each. */
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
@@ -92,6 +94,7 @@ export interface LinksStatus {
     /** Of the last one or two minutes; null if this side cannot tell. The side that has dialled can. */
     readonly line: TcpStatus | null;
   }[];
+  /** The addresses that it dials, each with the reason of its last failure. */
   readonly wanted: readonly {
     readonly address: string;
     readonly state: WantedState;

@@ -16,12 +16,15 @@ export interface BodyOptions extends ProposeOptions {
 
 /** The log index of a committed command, and the result that the state machine returned for it. */
 export interface Applied {
+  /** The command's index in the log. */
   readonly index: number;
+  /** What `apply` has returned. */
   readonly result: Uint8Array;
 }
 
 /** The log index of the first of several committed commands, and their results. */
 export interface AppliedBatch {
+  /** The log index of the first command. The others follow without a gap. */
   readonly firstIndex: number;
   /** For each command its result, or its COMMAND_FAILED or TOO_LARGE error. */
   readonly results: readonly (Uint8Array | Error)[];

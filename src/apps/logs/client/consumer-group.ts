@@ -125,6 +125,7 @@ const checkGroupOptions = optionsCheck<GroupOptions>({
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */
 export class ConsumerGroup<Value = Uint8Array> {
+  /** The group's name within its log. */
   readonly name: string;
   readonly #log: string;
   readonly #options: GroupOptions;

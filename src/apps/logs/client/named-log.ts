@@ -128,6 +128,7 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
 export class NamedLog<Value = Uint8Array> {
+  /** Up to 200 ASCII characters, without spaces. */
   readonly name: string;
   readonly #access: Access;
   readonly #decode: Decoder<Value>;

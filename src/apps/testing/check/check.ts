@@ -56,6 +56,7 @@ export interface CheckOptions<Of extends Machine = Machine> {
 
 /** How the calls of one command or query have ended. */
 export interface CallCounts {
+  /** How many gave a result. */
   readonly returned: number;
   /** With a `Refusal`. */
   readonly refused: number;
@@ -85,12 +86,16 @@ const HEADLINES: Readonly<Record<CheckFailure, string>> = {
 
 /** What `checkMachine` rejects with. Its message has all that its fields have. */
 export class MachineCheckError extends Error {
+  /** Always `MachineCheckError`. */
   override readonly name = 'MachineCheckError';
+  /** Which check has failed. */
   readonly kind: CheckFailure;
   /** The shortest sequence that was found to show it, from the initial state on. */
   readonly steps: readonly string[];
+  /** Pass it as the option `seed` to repeat the run. */
   readonly seed: number;
 
+  /** @internal */
   /** @internal */
   constructor(kind: CheckFailure, detail: string, steps: readonly string[], seed: number) {
     const lines = steps.map((step, position) => `  ${position + 1}. ${step}`);

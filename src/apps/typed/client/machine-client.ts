@@ -45,6 +45,7 @@ export type CallArguments<Of extends Handler, Options> =
 
 /** What a client needs to know of a machine. Give `typeof machine`. */
 export interface MachineType {
+  /** The handlers and schemas from which the client's types are inferred. */
   readonly definition: {
     readonly commands: Handlers;
     readonly queries: Handlers;

@@ -22,10 +22,13 @@ import type { Archive } from '../../archive/archive.ts';
 
 /** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
+  /** Its position in the log. Pass the next index as `from` to go on after it. */
   readonly index: number;
+  /** The term of the leader that appended it. */
   readonly term: number;
   /** The leader's timestamp in milliseconds since 1970. It never decreases. */
   readonly timestampMillis: number;
+  /** The bytes that were proposed. */
   readonly command: Uint8Array;
   /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
   readonly body?: PackRange | undefined;
@@ -33,7 +36,9 @@ export interface CommittedCommand {
 
 /** The state after the entry `index`. It stands for all commands up to there. */
 export interface CommittedSnapshot {
+  /** The last entry that the state includes. */
   readonly index: number;
+  /** The term of that entry. */
   readonly term: number;
   /** The timestamp of the entry `index`. */
   readonly timestampMillis: number;
