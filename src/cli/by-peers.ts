@@ -59,8 +59,8 @@ async function withProbes<T>(admin: string | undefined, security: Security, wait
   const answers = {
     whyNotReady,
     status: () => ({ notReady: whyNotReady() }),
-    metrics: () => '',
-    cluster: () => Promise.reject(new Error(whyNotReady())),
+    metrics: () => [],
+    cluster: () => null,
   };
   const side = admin === undefined ? null : await startAdminServer({ ...splitAddress(admin), security, ...answers });
   try {

@@ -436,6 +436,11 @@ export class ScribeNode {
     return this.#journal.identity.clusterId;
   }
 
+  /** @internal */
+  get security(): OpenedSecurity['security'] {
+    return this.#opened.security;
+  }
+
   /**
    * What `scriptorium status --json` shows of this scribe.
    * @example const { durableIndex, freeBytes } = scribe.status();
