@@ -11,6 +11,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
+import { bundle } from './bundle.mjs';
 import { canRun, ROOT, run, runLong, runScript, StepError, say } from './steps.mjs';
 
 const STATE = join(ROOT, 'dist', '.setup');
@@ -231,5 +232,6 @@ await runScript(() =>
     await compileTypeScript(toRun);
     copyStyle();
     deleteLeftovers();
+    await bundle();
   }),
 );

@@ -66,20 +66,19 @@ export type {
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
-export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
 export type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
 export type { BareWorkerOptions, SnapshotOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
+export { committedCommands, planRollback, rollBack, ScribeNode, startWorker, WorkerNode } from './on-demand.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
 export type { ArchiveProgress, ArchiveStatus, ScrubFigures } from './ops/archive/service/status.ts';
-export {
-  type CommittedCommand,
-  type CommittedOptions,
-  type CommittedSnapshot,
-  committedCommands,
+export type {
+  CommittedCommand,
+  CommittedOptions,
+  CommittedSnapshot,
 } from './ops/operator/control/committed-commands.ts';
 export {
   type ClusterFile,
@@ -91,8 +90,8 @@ export {
   readClusterFile,
   writeClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
-export { type StartWorkerOptions, startWorker, WorkerNode, type WorkerNodeOptions } from './start-worker.ts';
+export type { RollbackOptions } from './roll-back.ts';
+export type { StartWorkerOptions, WorkerNodeOptions } from './start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

@@ -200,7 +200,6 @@ async function openTarget(
 
 export const stress = defineCommand({
   name: 'stress',
-  summary: 'try a cluster under faults, and judge whether it kept its promises',
   examples: [
     '--seconds 300 --faults kill-all,partition',
     '--workloads streams,groups',

@@ -66,7 +66,6 @@ const told = ({ failure, blocks, ...plan }: RepairPlan): object => ({ ...plan, f
 
 export const repair = defineCommand({
   name: 'repair',
-  summary: 'say what would make a damaged directory open, and do it when told to',
   examples: ['--dir data/a', '--dir data/a --apply'],
   options,
   async run({ dir, apply, cut, json: asJson }) {

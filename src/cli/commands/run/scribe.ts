@@ -183,7 +183,6 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
 
 export const scribe = defineCommand({
   name: 'scribe',
-  summary: 'keep a copy of the log',
   examples: [
     '--dir data/a',
     '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104',

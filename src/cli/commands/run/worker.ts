@@ -170,7 +170,6 @@ function followFile(
 
 export const worker = defineCommand({
   name: 'worker',
-  summary: 'run the state machine, lead or follow',
   examples: [
     '--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
     '--peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',

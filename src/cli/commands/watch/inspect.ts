@@ -86,7 +86,6 @@ function printFound(found: InspectReport): void {
 
 export const inspect = defineCommand({
   name: 'inspect',
-  summary: "show what a scribe's directory holds",
   examples: ['--dir data/a'],
   options,
   async run(settings) {

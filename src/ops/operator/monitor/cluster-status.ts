@@ -207,7 +207,7 @@ function summarize({
   const others = [...answers].filter(([address]) => !addresses.includes(address));
   const workers = others
     .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
-    .toSorted((one, other) => one.workerId.localeCompare(other.workerId));
+    .toSorted((one, other) => Number(one.workerId > other.workerId) - Number(one.workerId < other.workerId));
   const reports = scribes.filter(answered);
   const leader = leaderAmong(workers);
   const storing = new Set(reports.filter((it) => canStore(it, leader)).map((it) => it.storageUuid));

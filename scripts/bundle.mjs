@@ -1,0 +1,90 @@
+/** The step of the build that follows the compiler, and makes single files of many (decision 0118). */
+import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { ROOT } from './steps.mjs';
+
+const COMPILED = join(ROOT, 'dist', 'src');
+const CLI = join(COMPILED, 'cli');
+/** Written last, so that its time says when a whole run has ended. */
+const LICENSES = join(COMPILED, 'THIRD-PARTY-LICENSES.txt');
+
+/** Node.js takes milliseconds to load each of these, and most runs of `status` use none. */
+const RARELY_USED = /^node:(child_process|dns|tls|v8)$/;
+
+/** The command line with only `status` and `check`, for src/cli/main.ts. CommonJS loads faster than a module does. */
+const STATUS_PROGRAM = {
+  entryPoints: [join(CLI, 'command-line.js')],
+  outfile: join(CLI, 'status.cjs'),
+  format: 'cjs',
+  banner: { js: `'use strict';const bundleUrl=require('node:url').pathToFileURL(__filename);` },
+  plugins: [
+    {
+      name: 'status',
+      setup(on) {
+        on.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
+          kind === 'dynamic-import' && !/^\.\/watch\/(status|check)\.js$/.test(path)
+            ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true }
+            : null,
+        );
+        on.onResolve({ filter: RARELY_USED }, ({ path, namespace }) =>
+          namespace === 'late' ? { path, external: true } : { path, namespace: 'late' },
+        );
+        on.onLoad({ filter: /./, namespace: 'late' }, ({ path }) => ({
+          contents: `module.exports = Object.create(new Proxy({}, { get: (_, name) => name === '__esModule' ? undefined : require('${path}')[name] }));`,
+        }));
+        // Each module keeps its own address, from which it finds the addon or package.json.
+        on.onLoad({ filter: /\/dist\/src\/.*\.js$/ }, ({ path }) => ({
+          contents: readFileSync(path, 'utf8').replaceAll(
+            'import.meta.url',
+            `new URL(\`${relative(CLI, path)}\`, bundleUrl).href`,
+          ),
+        }));
+      },
+    },
+  ],
+};
+
+/** A program that starts meanwhile gets the old file or the new one. */
+function replace(path, content) {
+  writeFileSync(`${path}.new`, content);
+  renameSync(`${path}.new`, path);
+}
+
+function licenseOf(folder) {
+  const { name, version, license } = JSON.parse(readFileSync(join(ROOT, folder, 'package.json'), 'utf8'));
+  const files = readdirSync(join(ROOT, folder)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+  if (files.length === 0) throw new Error(`${name} has no license file, so it cannot be built in`);
+  const texts = files.map((file) => readFileSync(join(ROOT, folder, file), 'utf8').trim());
+  return [`===== ${name} ${version} (${license})`, ...texts].join('\n\n');
+}
+
+const changedAt = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);
+
+export async function bundle() {
+  const inputs = ['dist/tsconfig.tsbuildinfo', 'dist/run.tsbuildinfo', 'package-lock.json', 'scripts/bundle.mjs'];
+  if (inputs.every((path) => changedAt(join(ROOT, path)) < changedAt(LICENSES))) return;
+  const { build } = await import('esbuild');
+  const packages = new Set();
+  for (const options of [STATUS_PROGRAM]) {
+    const { outputFiles, metafile } = await build({
+      absWorkingDir: ROOT,
+      bundle: true,
+      platform: 'node',
+      target: 'node20',
+      // Names stay, for stack traces.
+      minifyWhitespace: true,
+      minifySyntax: true,
+      lineLimit: 160,
+      legalComments: 'none',
+      logLevel: 'error',
+      metafile: true,
+      write: false,
+      ...options,
+    });
+    for (const { path, contents } of outputFiles) replace(path, contents);
+    for (const input of Object.keys(metafile.inputs))
+      for (const folder of input.match(/^.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? []) packages.add(folder);
+  }
+  const licenses = [...packages].sort().map(licenseOf);
+  replace(LICENSES, `${['These libraries are built into this package.', ...licenses].join('\n\n')}\n`);
+}
