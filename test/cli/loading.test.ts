@@ -33,12 +33,24 @@ function run(...args: readonly string[]): { readonly files: readonly string[]; r
 }
 
 const importing = (name: string) => ['--input-type=module', '--eval', `console.log(await import('${name}'))`];
-const withSettings = (command: string, file: string) => [PROGRAM, command, '--config', join(folder, file), '--print-config'];
+const withSettings = (command: string, file: string) => [
+  PROGRAM,
+  command,
+  '--config',
+  join(folder, file),
+  '--print-config',
+];
 
 for (const [name, args, prints, maxFiles, unwanted] of [
   ['--help', [PROGRAM, '--help'], /unsafe-recover +go on/, 35, /\/net\//],
   ['status', [PROGRAM, 'status', '--scribes', '127.0.0.1:1'], /UNREACHABLE/, 2, /node_modules/],
-  ['a scribe with a settings file', withSettings('scribe', 'servers.toml'), /^dir = /m, 300, /piscina|\/tools\/bench\//],
+  [
+    'a scribe with a settings file',
+    withSettings('scribe', 'servers.toml'),
+    /^dir = /m,
+    300,
+    /piscina|\/tools\/bench\//,
+  ],
   ['scriptorium', importing('scriptorium'), /Client/, 125, /node_modules|\/libraries\/|\/core\/(scribe|worker)\//],
   ['scriptorium/journal', importing('scriptorium/journal'), /DurableLog/, 40, /node_modules|\/libraries\/|\/net\//],
 ] as const)
