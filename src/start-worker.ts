@@ -35,7 +35,9 @@ const checkArchive = optionsCheck<ArchiveOptions>({
   tiering: BOOLEAN,
   readOnly: BOOLEAN,
 });
-const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: nested(checkArchive) });
+/** @internal */
+export const ARCHIVE = nested(checkArchive);
+const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE });
 
 type Settings = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
 

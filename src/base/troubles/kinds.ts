@@ -102,6 +102,13 @@ export const DUPLICATE_SERVER: TroubleKind = {
   remedy: 'stop the copy of the scribe, or give each worker its own --id',
 };
 
+export const ABSENT_PEER: TroubleKind = {
+  code: 'absent-peer',
+  severity: 'warning',
+  costs: 'the log has fewer copies than the list of peers suggests',
+  remedy: 'start that peer with the same peers and secret and an empty directory, or take it off the list',
+};
+
 export const FAULTY_PEER: TroubleKind = {
   code: 'faulty-peer',
   severity: 'warning',
@@ -144,6 +151,7 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   DIVERGED_REPLAY,
   UNVERIFIED_REPLAY,
   DUPLICATE_SERVER,
+  ABSENT_PEER,
   FAULTY_PEER,
   FAILING_REPAIR,
   FAILING_COMPACTION,

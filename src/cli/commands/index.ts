@@ -15,6 +15,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'run a whole cluster on this machine, and take new code when it is saved',
       command: async () => (await import('./run/dev.ts')).dev,
     },
+    node: {
+      summary: 'run a scribe and a worker on one port, alone or with peers',
+      command: async () => (await import('./run/node.ts')).node,
+    },
     init: {
       summary: 'make a cluster, or one scribe of it on another host',
       command: async () => (await import('./run/init.ts')).init,

@@ -272,7 +272,12 @@ export class Credentials {
     const endsMillis = endOfConnection(chain);
     this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
     this.#scheduleExpiry(endsMillis);
-    socket.once('close', () => this.#guarded.delete(socket));
+    socket.once('close', () => {
+      this.#guarded.delete(socket);
+      if (this.#guarded.size > 0) return;
+      this.#expiryTimer?.cancel();
+      this.#expiryTimer = null;
+    });
     return name;
   }
 

@@ -1,5 +1,6 @@
 /** The shared secret of a cluster. Its holder is the certificate authority, so each server certifies itself. */
 import { readFile } from 'node:fs/promises';
+import { isUint8Array } from 'node:util/types';
 import { idleClock, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -21,29 +22,42 @@ const RENEW_MILLIS = 24 * 3600 * 1000;
 /** Timers do not follow the wall clock, which may jump. */
 const CHECK_MILLIS = 60_000;
 
-export interface OwnSecurity extends Security {
+interface OwnSecurity extends Security {
   readonly credentials: Credentials;
 }
 
 export class Secret {
   readonly #authority: CertificateWithKey;
+  /** Each ends the renewal of a certificate. Null once closed. */
+  #renewals: Map<Credentials, () => void> | null = new Map();
 
   private constructor(authority: CertificateWithKey) {
     this.#authority = authority;
   }
 
-  /** White space around the secret does not count. Rejects with BAD_OPTION. */
+  /** White space around the secret does not count, so a file and its text are the same secret. Rejects with BAD_OPTION. */
+  static async from(given: string | Uint8Array, subject = 'secret: it'): Promise<Secret> {
+    const bad = (why: string) =>
+      new ScriptoriumError('BAD_OPTION', `${subject} ${why}; \`openssl rand -hex 32\` makes a secret`);
+    if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
+    const text = Buffer.from(given).toString('latin1');
+    // Random bytes may happen to end in white space. They must not be too few for that.
+    const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
+    if (length < MIN_BYTES) throw bad(`has ${length} bytes, and ${MIN_BYTES} are needed`);
+    return new Secret(await deriveAuthority(Buffer.from(text.trim(), 'latin1')));
+  }
+
   static async read(path: string): Promise<Secret> {
-    const text = await readFile(path, 'latin1').catch((cause: Error) => {
+    const bytes = await readFile(path).catch((cause: Error) => {
       throw new ScriptoriumError('BAD_OPTION', `--secret-file: cannot read ${path}: ${cause.message}`, { cause });
     });
-    const secret = Buffer.from(text.trim(), 'latin1');
-    if (secret.length < MIN_BYTES)
-      throw new ScriptoriumError(
-        'BAD_OPTION',
-        `--secret-file: ${path} has ${secret.length} bytes, and ${MIN_BYTES} are needed; \`openssl rand -hex 32\` makes a secret`,
-      );
-    return new Secret(await deriveAuthority(secret));
+    return await Secret.from(bytes, `--secret-file: ${path}`);
+  }
+
+  /** Ends the renewal of all certificates. */
+  close(): void {
+    for (const cancel of this.#renewals?.values() ?? []) cancel();
+    this.#renewals = null;
   }
 
   async issue(request: CertificateRequest): Promise<CertificateFiles> {
@@ -51,7 +65,7 @@ export class Secret {
     return { key, certificates: certificate, bundle: this.#authority.certificate };
   }
 
-  /** A certificate that stays in memory, and is renewed every day for as long as this process runs. */
+  /** A certificate that stays in memory, and is renewed every day until `close`. */
   async securityOf(name: CertifiedName, hosts: readonly string[], log: Logger): Promise<OwnSecurity> {
     const issue = () => this.issue({ name, hosts, days: DAYS });
     let issuedMillis = systemClock.wallMillis();
@@ -65,10 +79,11 @@ export class Secret {
       } catch (error) {
         log.warn({ error: String(error) }, 'the certificate of this server could not be renewed');
       } finally {
-        idleClock.setTimer(CHECK_MILLIS, check);
+        later();
       }
     };
-    idleClock.setTimer(CHECK_MILLIS, check);
+    const later = () => this.#renewals?.set(credentials, idleClock.setTimer(CHECK_MILLIS, check));
+    later();
     return { credentials, insecure: false };
   }
 }
