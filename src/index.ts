@@ -34,6 +34,10 @@ export type {
   Term,
   Voters,
 } from './core/types.ts';
+export type { Leader, Member } from './embed/channel/view.ts';
+export type { EmbeddedNode, NodeEvents, StopOptions, WhileLeaderOptions } from './embed/node.ts';
+export type { NodeStatus } from './embed/requests.ts';
+export { type NodeOptions, startNode } from './embed/start-node.ts';
 export type { WantedState } from './net/links/dialer.ts';
 export type { LinksStatus } from './net/links/links.ts';
 export type { OlderWorker } from './net/links/older-workers.ts';

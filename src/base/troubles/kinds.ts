@@ -138,6 +138,13 @@ export const WRONG_LOG_TIME: TroubleKind = {
   remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
 };
 
+export const FAILING_LEADER_TASK: TroubleKind = {
+  code: 'failing-leader-task',
+  severity: 'warning',
+  costs: 'what the application does on the leader is not done',
+  remedy: 'remove the cause; the task is called again by itself',
+};
+
 export const SERVER_TROUBLES: readonly TroubleKind[] = [
   FAILING_JOB,
   UNUSABLE_FILE,
@@ -156,4 +163,5 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   FAILING_REPAIR,
   FAILING_COMPACTION,
   WRONG_LOG_TIME,
+  FAILING_LEADER_TASK,
 ];

@@ -73,8 +73,7 @@ export class Call<T> {
   isSynthetic = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
-  /** Called when the call ends, however it does. */
-  ended: (() => void) | null = null;
+  #ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
   #isInDoubt = false;
   #session: Session | null = null;
@@ -113,6 +112,22 @@ export class Call<T> {
 
   get settled(): boolean {
     return this.#settled;
+  }
+
+  get mayAbort(): boolean {
+    return this.#signal !== undefined;
+  }
+
+  /** Calls `callback` when the call ends, however it does. */
+  onEnd(callback: () => void): void {
+    const earlier = this.#ended;
+    this.#ended =
+      earlier === null
+        ? callback
+        : () => {
+            earlier();
+            callback();
+          };
   }
 
   /** True if the call may have taken effect, or may still do so. Otherwise its outcome is `not-executed`. */
@@ -228,7 +243,7 @@ export class Call<T> {
     this.#settled = true;
     this.#calls.delete(this);
     this.#session?.end(this.#sequence);
-    this.ended?.();
+    this.#ended?.();
     if (this.#abort !== undefined) this.#signal?.removeEventListener('abort', this.#abort);
     return true;
   }
@@ -300,12 +315,13 @@ export class Calls {
   /** Schedule the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
-      this.#cancelSweep = systemClock.soon(() => this.#sweep());
+      // Not later: a handler may block the event loop before the sweep, and answers that come meanwhile are still unread.
+      const now = systemClock.now();
+      this.#cancelSweep = systemClock.soon(() => this.#sweep(now));
     });
   }
 
-  #sweep(): void {
-    const now = systemClock.now();
+  #sweep(now: number): void {
     this.#each((call) => {
       if (call.deadlineAt <= now) call.giveUp('the deadline passed', 'DEADLINE_EXCEEDED');
     });

@@ -227,7 +227,7 @@ export class Client implements LogService {
     checkBytes('a ticket', ticket);
     const decoded = TICKET.decode(ticket);
     const piece = await this.#calls.start<Uint8Array>(options, (call) => {
-      call.ended = () => systemClock.now() >= call.deadlineAt && this.#tickets.abort();
+      call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tickets.abort());
       const throughWorker = async (error: unknown): Promise<Uint8Array> => {
         if (!this.#tickets.isCutOff || call.settled) throw error;
         const connection = this.#near?.connection() ?? (await this.#finder.connection());

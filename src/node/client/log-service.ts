@@ -1,4 +1,4 @@
-/** The calls that a `Client` and a `WorkerNode` have in common. */
+/** The calls that a `Client`, a `WorkerNode` and an embedded node have in common. */
 import { BOOLEAN, optionsCheck, type Rules, rule, SIGNAL } from '../../base/options.ts';
 import type { CallOptions, ProposeOptions } from '../../net/rpc/call-options.ts';
 
@@ -73,6 +73,13 @@ export interface LogService {
    * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
   readRanges?(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
+  /**
+   * For a loop that should finish before an embedded node stops. `stop` calls `end`, and goes on serving calls until the returned
+   * function is called, or `drainMillis` have passed. Call that function also if the loop ends by itself.
+   * @example const done = node.onStop(() => server.close(done));
+   * @throws BAD_OPTION.
+   */
+  onStop?(end: () => void): () => void;
 }
 
 /** Milliseconds that a call waits for its answer, unless its options say otherwise. */

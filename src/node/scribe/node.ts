@@ -4,6 +4,7 @@ import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import type { Trouble } from '../../base/troubles/troubles.ts';
 import { isNonVoter, membersOf, peerAddressesOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, EntryId, Index } from '../../core/types.ts';
@@ -442,6 +443,17 @@ export class ScribeNode {
   }
 
   /**
+   * The part of the status that is cheap enough to be read at every change.
+   * @internal
+   */
+  get summary(): { readonly configuration: Configuration; readonly troubles: readonly Trouble[] } {
+    return {
+      configuration: this.#driver.core.configuration.configuration,
+      troubles: [...this.metrics.troubles.list(), ...(this.#opened.security.credentials?.troubles ?? [])],
+    };
+  }
+
+  /**
    * What `scriptorium status --json` shows of this scribe.
    * @example const { durableIndex, freeBytes } = scribe.status();
    * @throws Never.
@@ -483,7 +495,7 @@ export class ScribeNode {
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       ...this.#blobs.status(),
-      troubles: [...this.metrics.troubles.list(), ...(this.#opened.security.credentials?.troubles ?? [])],
+      troubles: this.summary.troubles,
       links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),

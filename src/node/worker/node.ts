@@ -25,6 +25,7 @@ import type { Snapshot } from '../../wire/snapshot.ts';
 import { TICKET } from '../../wire/ticket.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
+import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
   Applied,
   AppliedBatch,
@@ -34,6 +35,7 @@ import type {
   ProposeOptions,
 } from '../client/log-service.ts';
 import { Proposer } from '../client/proposer.ts';
+import type { Proposed } from '../client/results.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
@@ -42,7 +44,7 @@ import { isEngine } from './engine.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
-import { statusOf } from './health/worker-status.ts';
+import { statusOf, summaryOf } from './health/worker-status.ts';
 import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
@@ -225,6 +227,11 @@ export abstract class BareWorker implements LogService {
   }
 
   /** @internal */
+  get summary(): ReturnType<typeof summaryOf> {
+    return summaryOf({ troubles: this.troubles, access: this.#access }, this.#current);
+  }
+
+  /** @internal */
   serviceMetrics(): readonly ServiceMetric[] {
     return this.#current?.jobs?.services.metrics() ?? [];
   }
@@ -239,6 +246,11 @@ export abstract class BareWorker implements LogService {
 
   proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
     return this.#proposer.proposeEncoded(records, options);
+  }
+
+  /** @internal */
+  proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
+    return this.#proposer.proposeFor(commands, options);
   }
 
   /**
