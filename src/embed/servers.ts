@@ -69,7 +69,7 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     peers,
     scribe: roles.includes('scribe') ? scribeOf(settings, context) : null,
     worker: roles.includes('worker') ? workerOf(settings, context) : null,
-    secret: secret === undefined ? null : await (await import('../ops/bootstrap/secret.ts')).Secret.from(secret),
+    secret: secret === undefined ? null : await (await import('../net/tls/secret.ts')).Secret.from(secret),
     names: NAMES,
     log: context.log,
   });

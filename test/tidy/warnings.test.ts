@@ -36,7 +36,7 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'ops/archive/service/prerequisites.ts': ['damaged-archive'],
   'ops/archive/service/uploader.ts': ['archive-gap', 'lost-history'],
   'ops/archive/service/upkeep.ts': ['it is mended already'],
-  'ops/bootstrap/secret.ts': ['ending-certificate'],
+  'net/tls/secret.ts': ['ending-certificate'],
   'ops/bootstrap/volume.ts': ['idle-scribe'],
   'ops/operator/pki/own-certificate.ts': ['ending-certificate'],
 };

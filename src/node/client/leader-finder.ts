@@ -22,6 +22,8 @@ export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' |
   readonly access: Access;
   /** True: learn the addresses of other workers. False: fail sooner, so that the caller can try newer addresses. */
   readonly discover: boolean;
+  /** Its failure counts as that of the dial. */
+  readonly beforeDial?: ((address: string, signal: AbortSignal) => Promise<void>) | undefined;
 }
 
 /** It meets only workers, so it knows each by `host:port` alone, as a user names it. */
@@ -181,15 +183,13 @@ export class LeaderFinder {
   }
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
-    const { discover, access, ...options } = this.#options;
+    const { discover, access, beforeDial, ...options } = this.#options;
     const told = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
     const note = (refusal: ScriptoriumError | null): void => {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
     };
-    const connection = await Connection.open(
-      { ...options, ...access, ...told, address, wantsWorker: true },
-      signal,
-    ).catch((error: unknown) => {
+    const dial = () => Connection.open({ ...options, ...access, ...told, address, wantsWorker: true }, signal);
+    const connection = await (beforeDial?.(address, signal).then(dial) ?? dial()).catch((error: unknown) => {
       note(isRefusal(error) ? error : null);
       throw error;
     });

@@ -4,10 +4,10 @@ import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { CertifiedName } from '../../net/tls/certified-name.ts';
+import type { Secret } from '../../net/tls/secret.ts';
 import { ask, type Heard, NO_CLUSTER } from './asking.ts';
 import type { Peer } from './forming.ts';
 import type { OptionNames } from './peers.ts';
-import type { Secret } from './secret.ts';
 import { Waiting } from './waiting.ts';
 
 interface PeeringOptions {

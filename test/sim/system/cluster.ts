@@ -8,6 +8,7 @@ import type {
   WorkerNode,
   WorkerNodeOptions,
 } from '../../../src/index.ts';
+import { PortShare } from '../../../src/net/shared-port.ts';
 import type { Contacts } from '../../../src/ops/operator/control/members.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
@@ -27,7 +28,7 @@ export interface Server<Node> {
   /** Null until it has started. */
   node: Node | null;
   /** Its own, besides those of all servers. */
-  options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone'>;
+  options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone' | 'share'>;
 }
 
 export type Scribe = Server<ScribeNode>;
@@ -103,6 +104,15 @@ export class Cluster {
     this.#start(scribe, (process) =>
       process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
     );
+  }
+
+  /** From their next start on, each worker and a scribe listen on one port, as in a node. */
+  sharePorts(): void {
+    for (const [at, scribe] of this.scribes.entries()) {
+      const sharing = (role: PortShare['role']) => ({ share: new PortShare(role, addressOf(scribe)) });
+      scribe.options = sharing('scribe');
+      this.workers[at] = { ...this.workers[at]!, port: scribe.port, options: sharing('worker') };
+    }
   }
 
   /** It does not run yet. */

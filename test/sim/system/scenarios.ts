@@ -22,7 +22,7 @@ import {
   restoredReplay,
   uncheckedTail,
 } from './replay-scenarios.ts';
-import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
+import { lateSkip, missedSwap, reusedAddress, sharedPorts } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
 import {
   foreignPacks,
@@ -495,6 +495,7 @@ export const SCENARIOS = {
   restoredReplay,
   replayedSwap,
   reusedAddress,
+  sharedPorts,
   clocks,
   loneClock,
   agedSnapshot,

@@ -50,7 +50,7 @@ export interface Dialling {
   readonly timeoutMillis?: number;
 }
 
-function connectTo(address: string, credentials: Credentials | null, isNative: boolean): Stream {
+export function openStream(address: string, credentials: Credentials | null, isNative: boolean): Stream {
   const { host, port } = splitAddress(address);
   if (credentials === null) return connect({ host, port, lookup });
   const named = isIP(host) === 0 ? { servername: host } : null;
@@ -92,7 +92,7 @@ function framingOf(
 
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  const socket = connectTo(options.address, credentials, native !== null);
+  const socket = openStream(options.address, credentials, native !== null);
   const key = newKey();
   let link: SocketLink | undefined;
   let failure: DialFailure | undefined;

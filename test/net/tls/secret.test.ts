@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Secret } from '../../../src/net/tls/secret.ts';
 import { answerPeers, ask, NO_CLUSTER } from '../../../src/ops/bootstrap/asking.ts';
 import { type Answer, answerOf } from '../../../src/ops/bootstrap/forming.ts';
-import { Secret } from '../../../src/ops/bootstrap/secret.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const scratch = temporaryDirectory();

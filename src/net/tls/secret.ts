@@ -4,15 +4,10 @@ import { isUint8Array } from 'node:util/types';
 import { idleClock, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import type { Security } from '../../net/security.ts';
-import type { CertifiedName } from '../../net/tls/certified-name.ts';
-import { type CertificateFiles, Credentials } from '../../net/tls/credentials.ts';
-import {
-  type CertificateRequest,
-  type CertificateWithKey,
-  deriveAuthority,
-  issueCertificate,
-} from '../../net/tls/issue.ts';
+import type { Security } from '../security.ts';
+import type { CertifiedName } from './certified-name.ts';
+import { type CertificateFiles, Credentials } from './credentials.ts';
+import { type CertificateRequest, type CertificateWithKey, deriveAuthority, issueCertificate } from './issue.ts';
 
 /** Whoever has seen a certificate can try out secrets at leisure, so a password will not do. */
 const MIN_BYTES = 32;
@@ -65,16 +60,19 @@ export class Secret {
     return { key, certificates: certificate, bundle: this.#authority.certificate };
   }
 
+  async renew(credentials: Credentials, name: CertifiedName, hosts: readonly string[]): Promise<void> {
+    credentials.replace(await this.issue({ name, hosts, days: DAYS }));
+  }
+
   /** A certificate that stays in memory, and is renewed every day until `close`. */
   async securityOf(name: CertifiedName, hosts: readonly string[], log: Logger): Promise<OwnSecurity> {
-    const issue = () => this.issue({ name, hosts, days: DAYS });
     let issuedMillis = systemClock.wallMillis();
-    const credentials = Credentials.inMemory(await issue(), log);
+    const credentials = Credentials.inMemory(await this.issue({ name, hosts, days: DAYS }), log);
     const check = async (): Promise<void> => {
       const now = systemClock.wallMillis();
       try {
         if (now >= issuedMillis && now < issuedMillis + RENEW_MILLIS) return;
-        credentials.replace(await issue());
+        await this.renew(credentials, credentials.name, hosts);
         issuedMillis = now;
       } catch (error) {
         log.warn({ error: String(error) }, 'the certificate of this server could not be renewed');
