@@ -8,6 +8,16 @@ const CLI = join(COMPILED, 'cli');
 /** Written last, so that its time says when a whole run has ended. */
 const LICENSES = join(COMPILED, 'THIRD-PARTY-LICENSES.txt');
 
+/** Each file of src/base/libraries becomes the library that it exports, which then is no dependency. */
+const LIBRARIES = {
+  entryPoints: ['src/base/libraries/*.ts'],
+  outdir: join(COMPILED, 'base', 'libraries'),
+  format: 'esm',
+  mainFields: ['module', 'main'],
+  // All that is still required belongs to Node.js, so the path does not matter.
+  banner: { js: `import { createRequire } from 'node:module';const require = createRequire('/');` },
+};
+
 /** Node.js takes milliseconds to load each of these, and most runs of `status` use none. */
 const RARELY_USED = /^node:(child_process|dns|tls|v8)$/;
 
@@ -58,6 +68,19 @@ function licenseOf(folder) {
   return [`===== ${name} ${version} (${license})`, ...texts].join('\n\n');
 }
 
+/** Keeps those declarations out of the npm package that no entry point leads to: they take megabytes of a user's disk. */
+function ignoreUnusedDeclarations() {
+  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  const used = new Set(Object.values(exports).flatMap(({ types }) => (types === undefined ? [] : join(ROOT, types))));
+  for (const path of used) {
+    if (!existsSync(path)) continue; // an example in a docstring has named it
+    for (const [, name] of readFileSync(path, 'utf8').matchAll(/(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g))
+      used.add(join(path, '..', `${name}.d.ts`));
+  }
+  const kept = [...used].map((path) => `!/${relative(COMPILED, path)}`);
+  replace(join(COMPILED, '.npmignore'), ['*.map', '*.d.ts', ...kept].join('\n'));
+}
+
 const changedAt = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);
 
 export async function bundle() {
@@ -65,7 +88,7 @@ export async function bundle() {
   if (inputs.every((path) => changedAt(join(ROOT, path)) < changedAt(LICENSES))) return;
   const { build } = await import('esbuild');
   const packages = new Set();
-  for (const options of [STATUS_PROGRAM]) {
+  for (const options of [LIBRARIES, STATUS_PROGRAM]) {
     const { outputFiles, metafile } = await build({
       absWorkingDir: ROOT,
       bundle: true,
@@ -85,6 +108,7 @@ export async function bundle() {
     for (const input of Object.keys(metafile.inputs))
       for (const folder of input.match(/^.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? []) packages.add(folder);
   }
+  ignoreUnusedDeclarations();
   const licenses = [...packages].sort().map(licenseOf);
   replace(LICENSES, `${['These libraries are built into this package.', ...licenses].join('\n\n')}\n`);
 }

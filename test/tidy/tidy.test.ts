@@ -48,7 +48,11 @@ test('no identifier has a retired word', () => {
 
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
+  const builtIn = packagesOf(join(ROOT, 'src/base/libraries'));
+  const declared = new Set([
+    ...builtIn,
+    ...Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }),
+  ]);
   const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
   const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
   assert.ok(wanted.has('node-addon-api') && wanted.has('piscina'), 'the search finds nothing');

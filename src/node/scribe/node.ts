@@ -159,12 +159,7 @@ export class ScribeNode {
     });
   }
 
-  /**
-   * Locks the directory, recovers its log and listens.
-   * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
-   * UNSUPPORTED_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
-   */
+  /** Documented where it is exported, in src/on-demand.ts. */
   static start(options: ScribeNodeOptions): Promise<ScribeNode>;
   /** @internal */
   static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;

@@ -81,8 +81,7 @@ export function collectorOf({ name, type, help }: Metric, samples: () => Promise
 
 /** The text that Prometheus reads. */
 export async function expositionOf(metrics: readonly Metric[]): Promise<string> {
-  // @ts-expect-error This file has no types. The package's index loads dozens more, on the thread that must answer heartbeats.
-  const { default: Registry } = await import('prom-client/lib/registry.js');
+  const { Registry } = await import('../../base/libraries/prom-client.ts');
   const registry = new Registry();
   for (const metric of merged(metrics)) registry.registerMetric(collectorOf(metric, async () => metric.samples));
   return await registry.metrics();
