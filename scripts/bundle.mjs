@@ -1,6 +1,6 @@
 /** The step of the build that follows the compiler, and makes single files of many (decision 0118). */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { ROOT } from './steps.mjs';
 
 const COMPILED = join(ROOT, 'dist', 'src');
@@ -18,40 +18,52 @@ const LIBRARIES = {
   banner: { js: `import { createRequire } from 'node:module';const require = createRequire('/');` },
 };
 
-/** Node.js takes milliseconds to load each of these, and most runs of `status` use none. */
-const RARELY_USED = /^node:(child_process|dns|tls|v8)$/;
+/** The pages have these files of uPlot, which are a tenth of its package. */
+const UPLOT = { folder: 'node_modules/uplot', files: ['uPlot.iife.min.js', 'uPlot.min.css'] };
 
-/** The command line with only `status` and `check`, for src/cli/main.ts. CommonJS loads faster than a module does. */
+/** Node.js takes milliseconds to load each of these modules, and most runs of `status` use none. */
+const loadOnFirstUse = {
+  name: 'load on first use',
+  setup(on) {
+    on.onResolve({ filter: /^node:(child_process|dns|tls|v8)$/ }, ({ path, namespace }) =>
+      namespace === 'late' ? { path, external: true } : { path, namespace: 'late' },
+    );
+    // An import copies a module's own properties, but keeps its prototype.
+    on.onLoad({ filter: /./, namespace: 'late' }, ({ path }) => ({
+      contents: `const get = (_, name) => (name === '__esModule' ? undefined : require('${path}')[name]);
+        module.exports = Object.create(new Proxy({}, { get }));`,
+    }));
+  },
+};
+
+const onlyStatus = {
+  name: 'only status',
+  setup(on) {
+    // From their sources, so that what they require is seen.
+    on.onResolve({ filter: /\/base\/libraries\// }, ({ path }) => ({
+      path: join(ROOT, 'src/base/libraries', `${basename(path, '.js')}.ts`),
+    }));
+    on.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
+      kind === 'dynamic-import' ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true } : null,
+    );
+    on.onLoad({ filter: /\/dist\/src\/.*\.js$/ }, ({ path }) => {
+      // Each module keeps its own address, from which it finds the addon or package.json.
+      const url = `new URL(\`${relative(CLI, path)}\`, bundleUrl).href`;
+      const text = readFileSync(path, 'utf8').replaceAll('import.meta.url', url);
+      // What is imported late would be wrapped in functions, and so be parsed twice.
+      const [late, name] = /await import\((.\.\/watch\/status\.js.)\)/.exec(text) ?? [];
+      return { contents: late === undefined ? text : `import * as early from ${name};${text.replace(late, 'early')}` };
+    });
+  },
+};
+
+/** The command line with only `status`, for src/cli/main.ts. CommonJS loads faster than a module does. */
 const STATUS_PROGRAM = {
   entryPoints: [join(CLI, 'command-line.js')],
   outfile: join(CLI, 'status.cjs'),
   format: 'cjs',
-  banner: { js: `'use strict';const bundleUrl=require('node:url').pathToFileURL(__filename);` },
-  plugins: [
-    {
-      name: 'status',
-      setup(on) {
-        on.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
-          kind === 'dynamic-import' && !/^\.\/watch\/(status|check)\.js$/.test(path)
-            ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true }
-            : null,
-        );
-        on.onResolve({ filter: RARELY_USED }, ({ path, namespace }) =>
-          namespace === 'late' ? { path, external: true } : { path, namespace: 'late' },
-        );
-        on.onLoad({ filter: /./, namespace: 'late' }, ({ path }) => ({
-          contents: `module.exports = Object.create(new Proxy({}, { get: (_, name) => name === '__esModule' ? undefined : require('${path}')[name] }));`,
-        }));
-        // Each module keeps its own address, from which it finds the addon or package.json.
-        on.onLoad({ filter: /\/dist\/src\/.*\.js$/ }, ({ path }) => ({
-          contents: readFileSync(path, 'utf8').replaceAll(
-            'import.meta.url',
-            `new URL(\`${relative(CLI, path)}\`, bundleUrl).href`,
-          ),
-        }));
-      },
-    },
-  ],
+  banner: { js: `'use strict';const bundleUrl = require('node:url').pathToFileURL(__filename);` },
+  plugins: [onlyStatus, loadOnFirstUse],
 };
 
 /** A program that starts meanwhile gets the old file or the new one. */
@@ -87,7 +99,9 @@ export async function bundle() {
   const inputs = ['dist/tsconfig.tsbuildinfo', 'dist/run.tsbuildinfo', 'package-lock.json', 'scripts/bundle.mjs'];
   if (inputs.every((path) => changedAt(join(ROOT, path)) < changedAt(LICENSES))) return;
   const { build } = await import('esbuild');
-  const packages = new Set();
+  for (const name of UPLOT.files)
+    replace(join(COMPILED, 'ops/web/browser', name), readFileSync(join(ROOT, UPLOT.folder, 'dist', name)));
+  const packages = new Set([UPLOT.folder]);
   for (const options of [LIBRARIES, STATUS_PROGRAM]) {
     const { outputFiles, metafile } = await build({
       absWorkingDir: ROOT,

@@ -61,7 +61,7 @@ describe('the npm package', () => {
   });
 
   test('has the scripts and the style of its pages', () => {
-    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
+    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css', 'uPlot.iife.min.js', 'uPlot.min.css'])
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
   });
 
