@@ -35,6 +35,15 @@ export type {
   Voters,
 } from './core/types.ts';
 export type { Leader, Member } from './embed/channel/view.ts';
+export type {
+  AdminHandlerOptions,
+  HandlerOptions,
+  HttpHandler,
+  HttpRequest,
+  MetricsRegistry,
+  StreamAccess,
+  StreamsHandlerOptions,
+} from './embed/handlers/options.ts';
 export type { EmbeddedNode, NodeEvents, StopOptions, WhileLeaderOptions } from './embed/node.ts';
 export type { NodeStatus } from './embed/requests.ts';
 export { type NodeOptions, startNode } from './embed/start-node.ts';

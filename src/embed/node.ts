@@ -20,6 +20,8 @@ import {
 } from '../node/client/log-service.ts';
 import { EMPTY_VIEW, type Leader, type Member, type View } from './channel/view.ts';
 import { Drain } from './drain.ts';
+import { Handlers } from './handlers/handlers.ts';
+import type { AdminHandlerOptions, HttpHandler, MetricsRegistry, StreamsHandlerOptions } from './handlers/options.ts';
 import { LeaderTask } from './leader-task.ts';
 import type { NodeThread } from './node-thread.ts';
 import type { NodeStatus } from './requests.ts';
@@ -73,6 +75,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   readonly #thread: NodeThread;
   readonly #log: Logger;
   readonly #drain: Drain;
+  readonly #handlers: Handlers;
   readonly #tasks = new Set<LeaderTask>();
   #view = EMPTY_VIEW;
   #stopping: Promise<void> | null = null;
@@ -83,6 +86,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     this.#thread = thread;
     this.#log = log;
     this.#drain = new Drain(thread.caller);
+    this.#handlers = new Handlers(this, thread);
+    const done = this.#drain.add(() => void this.#handlers.close().then(done));
     const client = machineClient<Of>(this);
     this.commands = client.commands;
     this.queries = client.queries;
@@ -157,6 +162,36 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   async status(): Promise<NodeStatus> {
     const status = await this.#thread.request('status', null);
     return this.#stopping === null ? status : { ...status, notReady: 'the node is stopping' };
+  }
+
+  /**
+   * A handler for the application's server with `/livez` and `/readyz`, and for those whom `allow` lets in, `/status`, `/metrics`
+   * and the dashboard at `/`. None of them changes anything.
+   * @example const handler = node.admin({ prefix: '/admin', allow: isOperator });
+   * @throws BAD_OPTION.
+   */
+  admin(options: AdminHandlerOptions = NO_OPTIONS): HttpHandler {
+    return this.#handlers.admin(options);
+  }
+
+  /**
+   * A handler for the application's server that serves named logs and events as Durable Streams, at `/v1/stream/NAME`. Mount it
+   * before any body parser. What the options do not allow gets 403.
+   * @example const handler = node.streams({ read: ['news'] });
+   * @throws BAD_OPTION.
+   */
+  streams(options: StreamsHandlerOptions): HttpHandler {
+    return this.#handlers.streams(options);
+  }
+
+  /**
+   * Adds the node's metrics to a `Registry` of prom-client until it stops, with its address as the label `node`. They are read at
+   * each scrape. Those of the process are left to the application, and so is any name that it has taken.
+   * @example await node.registerMetrics(registry);
+   * @throws BAD_OPTION.
+   */
+  registerMetrics(registry: MetricsRegistry): Promise<void> {
+    return this.#handlers.registerMetrics(registry);
   }
 
   /**
@@ -240,6 +275,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   #show(view: View): void {
     const before = this.#view;
     this.#view = view;
+    if (before.leader === null && view.leader !== null) this.#handlers.refreshMetrics();
     for (const task of this.#tasks) task.lead(this.#ownTerm);
     if (!isDeepStrictEqual(view.members, before.members)) queueMicrotask(() => this.emit('members', view.members));
     if (!isDeepStrictEqual(view.leader, before.leader)) queueMicrotask(() => this.emit('leader', view.leader));

@@ -4,6 +4,7 @@ import { FAILING_LEADER_TASK } from '../base/troubles/kinds.ts';
 import type { ScribeStatus, WorkerStatus } from '../net/status/status.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../start-worker.ts';
+import { HANDLER_REQUESTS } from './handlers/requests.ts';
 import type { Servers } from './servers.ts';
 
 export interface RequestContext {
@@ -33,6 +34,8 @@ interface BodyInput {
 }
 
 export const REQUESTS = {
+  ...HANDLER_REQUESTS,
+
   ready: ({ ready }: RequestContext, _: null) => ready(),
 
   status: ({ servers }: RequestContext, _: null): NodeStatus => ({

@@ -36,6 +36,7 @@ import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
 declare const client: Client;
+declare const registry: import('scriptorium').MetricsRegistry, isOperator: () => boolean;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 

@@ -12,6 +12,13 @@ import { STAGES } from '../../node/worker/health/stages.ts';
 import { FINDINGS, type Finding } from '../operator/health/findings.ts';
 import { histogram, type Metric, withLabels } from './exposition.ts';
 
+export const eventLoopMetric = (): Metric =>
+  counter(
+    'scriptorium_event_loop_busy_seconds_total',
+    'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
+    performance.eventLoopUtilization().active / 1000,
+  );
+
 export function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   return [
@@ -23,11 +30,7 @@ export function processMetrics(): readonly Metric[] {
       systemClock.wallMillis() / 1000 - process.uptime(),
     ),
     gauge('process_open_fds', 'Open file descriptors.', readdirSync('/proc/self/fd').length),
-    counter(
-      'scriptorium_event_loop_busy_seconds_total',
-      'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
-      performance.eventLoopUtilization().active / 1000,
-    ),
+    eventLoopMetric(),
   ];
 }
 

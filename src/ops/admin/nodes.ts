@@ -72,7 +72,7 @@ export const adminOfScribe = (node: ScribeNode, security: Security): Answers => 
 });
 
 /** Its servers are null until they run, or if it lacks their role. */
-interface Node {
+export interface AdminNode {
   readonly address: string;
   readonly scribe: ScribeNode | null;
   readonly worker: BareWorker | null;
@@ -80,7 +80,7 @@ interface Node {
 }
 
 /** Answers also while the node waits for its peers. `ports`: as for a worker. */
-export function adminOfNode(node: Node, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
+export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
   const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
   const ofWorker = perServer((worker: BareWorker) => adminOfWorker(worker, worker.security, ports));
   return {

@@ -8,7 +8,7 @@ import type { TokenEntry } from './token-file.ts';
 
 /** What the calls of one port share. */
 export interface CallHost {
-  readonly scheme: Exchange['scheme'];
+  readonly via: Exchange['via'];
   readonly limits: HttpLimits;
   readonly handler: Handler;
   readonly isStopping: boolean;
@@ -65,8 +65,8 @@ export class Call implements Exchange, RequestEvents {
     if (verdict instanceof Refusal) this.#refuse(verdict);
   }
 
-  get scheme(): Exchange['scheme'] {
-    return this.#host.scheme;
+  get via(): Exchange['via'] {
+    return this.#host.via;
   }
 
   get needsLength(): boolean {
