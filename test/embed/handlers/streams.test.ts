@@ -67,6 +67,15 @@ for (const [server, mount] of Object.entries(SERVERS))
       assert.equal(bytes, 24 * MIB);
     });
 
+    test('an answer that is cut off does not look complete', async (context) => {
+      context.mock.method(console, 'error', () => {}); // Hono's server logs it
+      const url = `${await listen(context, mount(open))}/v1/stream/cut`;
+      await fetch(url, { method: 'PUT', headers: { 'stream-forked-from': '/v1/stream/large' } });
+      const [response] = await once(get(url), 'response');
+      await fetch(url, { method: 'DELETE' });
+      await assert.rejects(response.toArray(), { code: 'ECONNRESET' });
+    });
+
     test('half a body appends nothing, and too large a one is refused', async (context) => {
       const url = `${await listen(context, mount(open))}/v1/stream/news`;
       const [half, large] = [1, 2].map(() => request(url, { method: 'POST', headers: TEXT }).on('error', () => {}));
@@ -106,6 +115,21 @@ test('only what is named may be read, and nothing written', async () => {
     assert.equal((await ask(feed, `/v1/stream/${name}`)).status, 403);
   for (const method of ['POST', 'PUT', 'PATCH', 'DELETE'])
     assert.equal((await ask(feed, '/v1/stream/news', { method })).status, 403);
+});
+
+test('who may not write cannot fill the buffer for bodies', async () => {
+  const body = new ReadableStream({ start: (controller) => controller.enqueue(Buffer.alloc(MIB)) });
+  const leaving = new AbortController();
+  void ask(node.streams({ read: [] }), '/v1/stream/a', {
+    method: 'OPTIONS',
+    body,
+    duplex: 'half',
+    signal: leaving.signal,
+  });
+  await new Promise(setImmediate);
+  const { bufferedBytes } = await untilCalls('the request', ({ requests }) => requests === 1);
+  leaving.abort();
+  assert.equal(bufferedBytes, 0);
 });
 
 test('a function decides, also about the source of a fork; if it throws, only the log says why', async () => {
