@@ -23,6 +23,7 @@ const PROGRAMS = {
     ['follow', 'bench/follow.js', 'how long after its writer a follower of a quiet named log has a record'],
     ['typed', 'bench/typed.js', 'a typed state machine beside one of bytes, with a large state, and with idle timers'],
     ['start', 'bench/start.js', 'the processor time of --help, status and an import, beside another build'],
+    ['embedded', 'bench/embedded.js', 'what the thread of startNode adds to a call'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [

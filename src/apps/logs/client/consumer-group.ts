@@ -190,6 +190,11 @@ export class ConsumerGroup<Value = Uint8Array> {
    */
   async receive(options: ReceiveOptions = {}): Promise<Message<Value>[]> {
     checkReceiveOptions(options);
+    const { signal, end } = beginLoop(this.#access.service, options.signal);
+    return await this.#receive({ ...options, signal }).finally(end);
+  }
+
+  async #receive(options: ReceiveOptions): Promise<Message<Value>[]> {
     const end = systemClock.now() + (options.waitMillis ?? 0);
     for (;;) {
       const taken = await this.#take(options, end);
