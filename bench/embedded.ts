@@ -53,7 +53,9 @@ async function microsPerCall(call: Call, inFlight: number): Promise<number> {
 async function compare(name: string, calls: readonly Call[]): Promise<void> {
   for (const call of calls) for (let done = 0; done < WARMUP_CALLS; done++) await call();
   for (const inFlight of [1, 1000]) {
-    const [direct = [], across = []] = await inTurn(calls, { rounds, alternates: true }, (call) => microsPerCall(call, inFlight));
+    const [direct = [], across = []] = await inTurn(calls, { rounds, alternates: true }, (call) =>
+      microsPerCall(call, inFlight),
+    );
     const ratio = medianRatio(across, direct);
     const costs = `WorkerNode ${median(direct)!.toFixed(1)} µs, startNode ${median(across)!.toFixed(1)} µs`;
     console.log(`${name}, ${inFlight} in flight: ${costs}, ${ratio.toFixed(2)} ×${ratio > TARGET ? ': MISSED' : ''}`);

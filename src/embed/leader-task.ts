@@ -1,4 +1,5 @@
 /** Runs a task of `whileLeader`: once in each term in which this node leads, and never twice at a time. */
+import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { systemClock } from '../base/clock.ts';
 
@@ -35,6 +36,7 @@ export class LeaderTask {
   async #run(signal: AbortSignal, term: number): Promise<void> {
     // After a blocked event loop, the end of this term may be among the messages that are still unread.
     await new Promise<void>((resolve) => systemClock.soon(resolve));
+    setMaxListeners(0, signal); // the task may give it to any number of calls
     const task = this.#task;
     for (let millis = FIRST_PAUSE_MILLIS; !signal.aborted; millis = Math.min(2 * millis, LONGEST_PAUSE_MILLIS)) {
       try {

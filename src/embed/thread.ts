@@ -1,7 +1,8 @@
 /** The thread in which an embedded node runs its scribe and its worker, so that a busy application delays neither. */
-import { workerData } from 'node:worker_threads';
+import { setEnvironmentData, workerData } from 'node:worker_threads';
 import { systemClock } from '../base/clock.ts';
 import { shown } from '../base/troubles/troubles.ts';
+import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
 import { Callee } from './callee.ts';
 import { packError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
@@ -45,6 +46,7 @@ function serve(servers: Servers): void {
   });
 }
 
+setEnvironmentData(SHARES_PROCESS, true);
 start().then(serve, (error: unknown) => {
   fail(error);
   end();

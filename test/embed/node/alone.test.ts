@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../src/base/log.ts';
 import { startNode } from '../../../src/index.ts';
+import { residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
 import { temporaryDirectory, writeTree } from '../../harness/temporary.ts';
 import { block, deferred, LONG_DEADLINE, start, TALLY } from './rig.ts';
 import tally from './tally.ts';
@@ -22,7 +23,10 @@ test('one node', async (context) => {
     assert.equal((await node.commands.tick()) satisfies number, 1);
     await assert.rejects(node.commands.refuse(), { name: 'Refusal', code: 'NO' });
     // @ts-expect-error: it takes a number
-    await assert.rejects(node.commands.order('1'), { code: 'INVALID_INPUT', issues: [{ message: 'no number', path: [] }] });
+    await assert.rejects(node.commands.order('1'), {
+      code: 'INVALID_INPUT',
+      issues: [{ message: 'no number', path: [] }],
+    });
     await assert.rejects(node.read(Buffer.of(255)), { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
     await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
     await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
@@ -40,6 +44,18 @@ test('one node', async (context) => {
     const unsent = node.queries.count(undefined, { deadlineMillis: 1000 });
     block(2100);
     assert.deepEqual([await sent, await unsent], [2, 2]);
+  });
+
+  await context.test('does not take the memory of the application for state, which would count twice', async () => {
+    const needed = async (): Promise<number> => {
+      block(300); // the meter looks four times a second, after it has answered
+      for (let call = 0; call < 2; call++) await node.queries.count();
+      const { share, limitBytes } = (await node.status()).worker!.memory!;
+      return share * limitBytes;
+    };
+    const ballast = Buffer.alloc(2 ** 28, 1);
+    const beyond = (await needed()) - residentBytes();
+    assert.ok(beyond < ballast.length / 2, `${beyond} bytes beyond what the process has`);
   });
 
   await context.test('calls a task again that has thrown, and tells of the trouble', async () => {
@@ -94,7 +110,10 @@ test('a stop answers the calls before it, and does not wait for a caller that ne
   const forEver = async (): Promise<void> => {
     for (;;) await node.commands.tick();
   };
-  await Promise.all([assert.rejects(forEver, { code: 'CLOSED', outcome: 'not-executed' }), node.stop({ drainMillis: 600_000 })]);
+  await Promise.all([
+    assert.rejects(forEver, { code: 'CLOSED', outcome: 'not-executed' }),
+    node.stop({ drainMillis: 600_000 }),
+  ]);
   assert.equal(await first, 63);
 });
 
@@ -104,7 +123,11 @@ function run(code: string, ...flags: string[]): unknown {
     await node.ready();
     ${code}`;
   const options = { encoding: 'utf8', timeout: 120_000 } as const;
-  const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, '--input-type=module', '-e', program], options);
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [...flags, '--input-type=module', '-e', program],
+    options,
+  );
   return { status, stdout, stderr };
 }
 
@@ -113,7 +136,8 @@ test('a program ends by itself after a stop, which is bounded; only warnings are
   assert.deepEqual(run('node.onStop(() => {}); await node.stop({ drainMillis: 1 });', '--expose-gc', '-r', preload), {
     status: 0,
     stdout: 'loaded',
-    stderr: 'scriptorium node warning: the node stops before all calls, consumers and tasks have ended { drainMillis: 1 }\n',
+    stderr:
+      'scriptorium node warning: the node stops before all calls, consumers and tasks have ended { drainMillis: 1 }\n',
   });
 });
 

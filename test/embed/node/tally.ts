@@ -4,7 +4,11 @@ import { defineMachine, Refusal } from '../../../src/machine.ts';
 
 /** A library of schemas would take longer to load than these tests run. */
 const NUMBER: StandardSchemaV1<number> = {
-  '~standard': { version: 1, vendor: 'test', validate: (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'no number' }] }) },
+  '~standard': {
+    version: 1,
+    vendor: 'test',
+    validate: (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'no number' }] }),
+  },
 };
 
 export default defineMachine({

@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { pause } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { block, type Node, LONG_DEADLINE, start, told } from './rig.ts';
+import { block, LONG_DEADLINE, type Node, start, told } from './rig.ts';
 
 const running = new Map<Node, Worker>();
 after(() => Promise.all([...running.keys()].map((node) => node.stop())));
@@ -47,7 +48,10 @@ async function tickThrough(node: Node, fault: () => Promise<unknown>): Promise<v
   await fault().finally(() => (isOver = true));
   await Promise.all(writers);
   counts.push(await node.commands.tick(undefined, LONG_DEADLINE));
-  assert.deepEqual(counts.toSorted((left, right) => left - right), counts.map((_, at) => first + 1 + at));
+  assert.deepEqual(
+    counts.toSorted((left, right) => left - right),
+    counts.map((_, at) => first + 1 + at),
+  );
 }
 
 /** Each thread of libuv's pool waits for a writer of a named pipe. */
@@ -66,6 +70,7 @@ function fillThreadPool(): AsyncDisposable {
 
 test('calls wait for the cluster to form, and say at their deadline who is missing', async () => {
   const node = await startAt(peers[0]!);
+  while ((await node.status()).notReady === 'it is starting') await pause(10);
   const refusal = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed', message: new RegExp(peers[2]!) };
   await assert.rejects(node.commands.tick(undefined, { deadlineMillis: 50 }), refusal);
   await assert.rejects(node.propose(Buffer.of(1), { deadlineMillis: 50 }), refusal);
@@ -75,7 +80,10 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
   assert.equal(await early, 1);
   await members;
   for (const each of running.keys()) await each.ready();
-  assert.deepEqual(node.members, peers.map((address) => ({ address, isVoter: true })));
+  assert.deepEqual(
+    node.members,
+    peers.map((address) => ({ address, isVoter: true })),
+  );
   const { leader, follower } = await roles();
   assert.deepEqual(follower.leader, { address: leader.address, term: leader.leader?.term, isSelf: false });
   assert.deepEqual(warnings, []);
@@ -84,13 +92,18 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
 test('a blocked event loop and a full thread pool change no leader and hold up no other node, even if the machine prints', async (context) => {
   const left = new Int32Array(new SharedArrayBuffer(4)).fill(50);
   const options = { ...common, address: fourth, roles: ['worker'] };
-  const writer = new Worker(new URL('./writer-main.js', import.meta.url), { workerData: { options, left }, stdout: true });
+  const writer = new Worker(new URL('./writer-main.js', import.meta.url), {
+    workerData: { options, left },
+    stdout: true,
+  });
   context.after(() => writer.terminate());
   writer.stdout.resume();
   await once(writer, 'message');
   const write = process.stdout.write.bind(process.stdout);
   let printed = 0;
-  context.mock.method(process.stdout, 'write', (bytes: Uint8Array) => (bytes.length > 60_000 ? ++printed > 0 : write(bytes)));
+  context.mock.method(process.stdout, 'write', (bytes: Uint8Array) =>
+    bytes.length > 60_000 ? ++printed > 0 : write(bytes),
+  );
   const { leader } = await roles();
   const before = leader.leader;
   {
@@ -140,7 +153,10 @@ test('without a quorum, the task of the leader ends and calls say why; what was 
   await follower.stop();
   await told(leader, 'leader', () => leader.leader?.isSelf !== true);
   assert.ok(tasks.every(({ signal }) => signal.aborted));
-  await assert.rejects(leader.commands.tick(undefined, { deadlineMillis: 200 }), { code: 'NO_QUORUM', outcome: 'not-executed' });
+  await assert.rejects(leader.commands.tick(undefined, { deadlineMillis: 200 }), {
+    code: 'NO_QUORUM',
+    outcome: 'not-executed',
+  });
   const ends = [
     assert.rejects(leader.propose(Buffer.of(1), LONG_DEADLINE), { code: 'CLOSED', outcome: 'unknown' }),
     assert.rejects(leader.queries.count(undefined, LONG_DEADLINE), { code: 'CLOSED', outcome: 'not-executed' }),
