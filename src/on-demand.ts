@@ -1,27 +1,9 @@
 /** Exports of `scriptorium` whose code is loaded at their first call, since most programs never make one. */
 import type { RollbackReport } from './apps/typed/format/rollback.ts';
-import type { ScribeNode as LoadedScribe } from './node/scribe/node.ts';
-import type { ScribeNodeOptions } from './node/scribe/options.ts';
 import type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
 import type { CommittedCommand, CommittedOptions } from './ops/operator/control/committed-commands.ts';
 import type { RollbackOptions } from './roll-back.ts';
 import type { StartWorkerOptions, WorkerNodeOptions } from './start-worker.ts';
-
-/** A scribe in this process: it keeps a copy of the log, and votes. */
-export interface ScribeNode extends LoadedScribe {}
-
-/** Starts a scribe in this process. */
-export const ScribeNode = {
-  /**
-   * Locks the directory, recovers its log and listens.
-   * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
-   * UNSUPPORTED_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
-   */
-  async start(options: ScribeNodeOptions): Promise<ScribeNode> {
-    return await (await import('./node/scribe/node.ts')).ScribeNode.start(options);
-  },
-};
 
 /**
  * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the

@@ -18,6 +18,7 @@ import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
 import { findCluster, whyLeftBehind } from '../ops/bootstrap/finding.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
+import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
 import { checkOwnership } from '../ops/bootstrap/ownership.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
@@ -229,6 +230,8 @@ export class Servers {
       formatted = await readVolume(role);
     }
     await checkOwnership(peering, seat, formatted);
+    if (peering.secret === null) await runWithoutSecret(seat, formatted);
+    else await takeFirstSecret(peering, seat, formatted);
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
     this.#proceed();

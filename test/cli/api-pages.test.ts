@@ -14,15 +14,15 @@ const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name
 
 /** What the examples in docstrings take for granted. */
 const GIVEN = `
-import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
-import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
+import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 'scriptorium';
+import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, WorkerNode } from 'scriptorium';
 import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
 import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
 declare const socket: import('node:net').Socket, engine: Engine, batcher: Batcher<string[]>;
-declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
+declare const client: Client, worker: WorkerNode, cluster: ClusterFile, admin: AdminServer;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;

@@ -15,6 +15,7 @@ import {
   OUTSIDE_OF_SERVERS,
   RANDOM_FILES,
   RETIRED_WORDS,
+  RIG,
   STANDARD_PHRASES,
   WORDS,
   WORDS_OF_OTHERS,
@@ -73,6 +74,7 @@ const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, pa
 /** Why the file `from` may not import the file `to`; null if it may. */
 function ruleAgainst(from: string, to: string): string | null {
   if (from.startsWith('apps/') && ENTRY_POINTS.includes(to)) return null;
+  if (from === RIG.file && RIG.imports.includes(to)) return null;
   if (LAYERS.indexOf(layerOf(to)) > LAYERS.indexOf(layerOf(from)))
     return `${layerOf(from)} may not import ${layerOf(to)}`;
   if (from.startsWith('apps/') && !to.startsWith('apps/'))

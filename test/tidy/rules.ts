@@ -15,6 +15,12 @@ export const KERNEL: readonly string[] = ['base', 'core', 'wire', 'storage', 'ne
  */
 export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'embed', 'tools', 'cli'];
 
+/** The one exception: the rig of a test cluster formats scribes, in a directory of its own. No entry point may offer that (R26). */
+export const RIG = {
+  file: 'apps/testing/rig.ts',
+  imports: ['node/scribe/node.ts', 'node/scribe/options.ts', 'ops/operator/files/cluster-file.ts'],
+};
+
 /**
  * Folders that may not import each other: the two roles meet only in messages, a scribe runs no user's code, and a worker
  * stores nothing.

@@ -1,6 +1,5 @@
-/** The admin server for a worker or a scribe in the user's own program. */
+/** The admin server for a worker in the user's own program. */
 import { checkArgument, integer, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
-import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { BareWorker } from '../../node/worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
@@ -18,8 +17,8 @@ const checkOptions = optionsCheck<ServeAdminOptions>({
 });
 
 const SERVER = rule(
-  'a WorkerNode or a ScribeNode; a node of startNode has node.admin()',
-  (value) => 'security' in Object(value) && 'metrics' in Object(value),
+  'a WorkerNode; a node of startNode has node.admin()',
+  (value) => 'security' in Object(value) && 'propose' in Object(value),
 );
 
 /**
@@ -28,15 +27,14 @@ const SERVER = rule(
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */
-export async function serveAdmin(server: BareWorker | ScribeNode, options: ServeAdminOptions): Promise<AdminServer> {
+export async function serveAdmin(server: BareWorker, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
   // Programs that do not ask for the dashboard need not load it.
-  const [{ startAdminServer }, { adminOfScribe, adminOfWorker }] = await Promise.all([
+  const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),
   ]);
   const { security } = server;
-  const answers = 'propose' in server ? adminOfWorker(server, security) : adminOfScribe(server, security);
-  return await startAdminServer({ ...options, security, ...answers });
+  return await startAdminServer({ ...options, security, ...adminOfWorker(server, security) });
 }

@@ -20,14 +20,6 @@ test('an embedded worker has metrics and probes, and shows them to strangers onl
   const samples = parseExposition(await (await get('/metrics')).text()).flatMap((family) => family.samples);
   assert.ok(samples.some(({ name }) => name.startsWith('scriptorium_worker_')));
   await assert.rejects(serveAdmin(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
-});
-
-test('so has an embedded scribe, and what is no server is refused', async (context) => {
-  const scribe = (await startRig(context)).scribes[0]!;
-  const admin = await serveAdmin(scribe, { host, port: 0 });
-  context.after(() => admin.close());
-  assert.match(await (await fetch(`http://${admin.address}/metrics`)).text(), /^scriptorium_scribe_log_bytes \d/m);
-  assert.equal((await fetch(`http://${admin.address}/readyz`)).status, 503);
   await assert.rejects(serveAdmin({} as never, { host, port: 0 }), { code: 'BAD_OPTION', message: /node\.admin/ });
 });
 

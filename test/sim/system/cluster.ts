@@ -1,14 +1,9 @@
 /** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
 import { pathToFileURL } from 'node:url';
-import type {
-  Client,
-  ClusterFile,
-  ScribeNode,
-  ScribeNodeOptions,
-  WorkerNode,
-  WorkerNodeOptions,
-} from '../../../src/index.ts';
+import type { Client, ClusterFile, WorkerNode, WorkerNodeOptions } from '../../../src/index.ts';
 import { PortShare } from '../../../src/net/shared-port.ts';
+import type { ScribeNode } from '../../../src/node/scribe/node.ts';
+import type { ScribeNodeOptions } from '../../../src/node/scribe/options.ts';
 import type { Contacts } from '../../../src/ops/operator/control/members.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
@@ -77,7 +72,7 @@ export class Cluster {
 
   newFile(): ClusterFile {
     const members = this.scribes.map((scribe) => ({ scribeId: scribe.name, address: addressOf(scribe) }));
-    return this.operator.load('index.js').createCluster(members);
+    return this.operator.load('ops/operator/files/cluster-file.js').createCluster(members);
   }
 
   directoryOf({ name }: Scribe): string {
@@ -89,7 +84,7 @@ export class Cluster {
   }
 
   async format(): Promise<void> {
-    const { formatScribe } = this.operator.load('index.js');
+    const { formatScribe } = this.operator.load('ops/operator/files/cluster-file.js');
     for (const scribe of this.scribes) await formatScribe(this.file, scribe.name, this.directoryOf(scribe));
   }
 
@@ -102,7 +97,9 @@ export class Cluster {
   startScribe(scribe: Scribe): void {
     const directory = this.directoryOf(scribe);
     this.#start(scribe, (process) =>
-      process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
+      process
+        .load('node/scribe/node.js')
+        .ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
     );
   }
 

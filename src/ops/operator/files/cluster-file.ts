@@ -177,9 +177,8 @@ export async function formatNonVoter(
 }
 
 /**
- * Formats `directory` for one of the first scribes of a cluster. Do it once: a scribe that has lost its disk must be
- * replaced with `changeMembers`, not formatted again.
- * @example await formatScribe(cluster, 'a', './data/a');
+ * Formats `directory` for one of the first scribes of a cluster. The caller must know that this scribe has never run, or
+ * a blank disk would vote in its name (R26). So this is no part of the public API.
  * @throws NOT_EMPTY, because nothing is ever formatted over; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
  */
 export async function formatScribe(

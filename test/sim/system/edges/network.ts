@@ -35,6 +35,7 @@ export class Network {
   readonly carried = new Map<string, number>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
+  readonly #held = new Map<string, Process>();
   readonly #parted = new Set<string>();
 
   constructor(schedule: Schedule, random: Random) {
@@ -66,6 +67,16 @@ export class Network {
       listen: async (options) => this.#listen(owner, options, sharesAs),
       dial: (options) => this.#dial(owner, options),
     };
+  }
+
+  /** Takes a port without serving links, as a scribe does until it may start. */
+  hold(owner: Process, address: string): { close(): Promise<unknown> } {
+    this.#held.set(address, owner);
+    return { close: async () => this.#held.delete(address) };
+  }
+
+  scribeAt(address: string): Process | null {
+    return [this.#held.get(address), this.#ports.get(`${address}scribe`)?.owner].find((one) => one?.isAlive) ?? null;
   }
 
   #listen(owner: Process, options: ListenOptions, sharesAs = ''): Listener {
