@@ -18,10 +18,10 @@ import {
 import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';
+import { releaseOf } from '../typed/release/release.ts';
 import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
-import { releaseOf } from './release.ts';
 import { Servers } from './servers.ts';
 
 /** Options of `testCluster`. */

@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import type { WorkerNode, WorkerNodeOptions } from '../../index.ts';
 import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
-import type { Release } from './release.ts';
+import type { Release } from '../typed/release/release.ts';
 import { Rig } from './rig.ts';
 
 /** One to lead, and one to take over. A second scribe would show nothing of a state machine. */

@@ -32,6 +32,16 @@ export interface NativePackage {
   readonly directory: string;
 }
 
+/** Where a call stands, as a stack trace names it. */
+export interface CallLocation {
+  /** The absolute path of the file. */
+  readonly path: string;
+  /** Counts from 1. */
+  readonly line: number;
+  /** Counts from 1. */
+  readonly column: number;
+}
+
 /** What a thread runs: a bundle, or the URL of a state machine of this package. */
 export type Program = Bundle | { readonly module: string };
 

@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { asCommonJs } from '../../../hosting.ts';
 import { optionsCheck, rules, ScriptoriumError, systemClock, textOf } from '../../../service.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
-import { releaseOf } from '../release.ts';
+import { releaseOf } from '../../typed/release/release.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Description, Ending, Finding, Setup, Step, Trial, Verdict } from './steps.ts';
 
