@@ -36,7 +36,8 @@ export async function startNode<Of extends MachineType = MachineType>(
   checkArgument('options', options, OBJECT);
   const { machine, logger, ...settings } = options;
   if (logger !== undefined) checkArgument('logger', logger, LOGGER);
-  const source = machine === undefined ? null : await (await import('./machine-source.ts')).sourceOf(machine);
+  const source =
+    machine === undefined ? null : await (await import('./machine-source.ts')).sourceOf(machine, settings.secret);
   checkServerRuntime();
   const [{ EmbeddedNode }, { NodeThread }, { stderrLogger }] = await Promise.all([
     import('./node.ts'),

@@ -9,6 +9,7 @@ import { type Frame, isFrame } from './channel/frames.ts';
 import type { FromThread, ToThread } from './channel/messages.ts';
 import { redirectOutput } from './channel/output.ts';
 import type { ThreadData } from './node-thread.ts';
+import { ownCodeRuns, restartsAlone } from './own-code.ts';
 import { type Servers, startServers } from './servers.ts';
 import { watchServers } from './watch-servers.ts';
 
@@ -19,10 +20,16 @@ const fail = (error: unknown): void => post({ kind: 'failed', error: packError(e
 /** Ends this thread alone, after the last answers have left. */
 const end = (): void => void systemClock.soon(() => process.exit());
 
-function start(): Promise<Servers> {
+async function start(): Promise<Servers> {
   if (source === null) return startServers(settings, { log });
   const { bundle, module, ...machine } = source;
-  return startServers({ ...settings, machine: { ...machine, module: new URL(module) } }, { log, bundle });
+  const mayDeploy = machine.version === undefined && restartsAlone(settings);
+  const servers = await startServers(
+    { ...settings, machine: { ...machine, module: new URL(module) } },
+    { log, bundle },
+  );
+  if (mayDeploy) await ownCodeRuns(servers);
+  return servers;
 }
 
 function serve(servers: Servers): void {

@@ -10,6 +10,7 @@ import { writeTree } from '../../harness/temporary.ts';
 
 const directory = writeTree({
   'settings.mjs': `export const LIMIT = 5, KEY = process.env.SERVER, rates = {}; console.log('SERVER');`,
+  'limits.cjs': 'let limit = 1; exports.raise = () => limit++; exports.read = () => limit;',
   'rates.mjs': `import { rates } from './settings.mjs'; rates.a = 2;`,
 });
 symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
@@ -74,6 +75,8 @@ const KEPT: Record<string, readonly [string, unknown]> = {
     `async function main(k) { const a = [b]; await go(k, 'SERVER', Array.of(() => a)) } const b = [1]; main()`,
     [[1]],
   ],
+  'the settings of a CommonJS file': [`import { raise, read } from './limits.cjs'; raise(); Array.of(() => read())`, 2],
+  'no function that nobody calls': [`let f; const t = []; f = () => t.push('SERVER'); Array.of(() => t)`, []],
   CommonJS: [
     `const { serve } = require('SERVER'); exports.a = 3; exports.b = 'SERVER'; serve(Array.of(() => exports.a))`,
     3,
@@ -107,6 +110,11 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
   [`let t = 1; if (process.env.A) t = 2; Array.of(() => t)`, /changes .* with `process.env`/],
   [`import { serve } from 'web'; const t = {}; serve(t); Array.of(t)`, /with the package `web`/],
   [`import { rates } from './settings.mjs'; if (go()) await import('./rates.mjs'); Array.of(rates)`, /changes \(rates/],
+  [
+    `const { read } = require('./limits.cjs'); go(() => { require('./limits.cjs').raise() }); Array.of(read)`,
+    /changes/,
+  ],
+  [`let t = 1; globalThis.raise = () => t++; Array.of(() => t)`, CHANGED],
   [`let t = 1; Array.of(() => t); t = 2`, CHANGED],
   [`let t = 1; go(() => t++); Array.of(() => t)`, CHANGED],
   [`let t = 1; go(() => { t++; Array.of(t) })`, CHANGED],

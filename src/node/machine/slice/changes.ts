@@ -12,7 +12,7 @@ const CHANGING = /^(set|add|delete|clear|push|pop|shift|unshift|splice|sort|reve
 const CHANGING_FIRST_ARGUMENT =
   /^(Object|Reflect)\.(assign|set|defineProperty|defineProperties|deleteProperty|setPrototypeOf|freeze|seal)$/;
 /** These are called for a callback or an exception. */
-const READING = /^(forEach|each|call|apply|parse|assert|validate)/;
+const READING = /^(forEach|each|call|apply|parse|safeParse|assert|validate)/;
 /** What these return is, or has, a part of the object. */
 const SELECTING = /^(get|at|find|findLast|values|entries)$/;
 const MAX_PATH = 3;
@@ -96,7 +96,8 @@ export class Changes {
       case 'CallExpression':
       case 'NewExpression':
         if (parent.callee !== node) return this.#argument(parent, node, path);
-        return this.#isLibraryEffect(parent) || (path.length === 0 && this.#hasState(node)) ? [parent] : [];
+        if (this.#steps.isModule(node)) return this.#follow(parent, path);
+        return path.length === 0 && (this.#isOpaqueEffect(parent) || this.#hasState(node)) ? [parent] : [];
       default:
         return [];
     }
@@ -125,6 +126,7 @@ export class Changes {
     if (syntax.isDiscarded(call)) return !READING.test(name);
     // `z.set(…)` and `price.add(…)` are no methods of a collection.
     const isImported = [method, maker].some((node) => isLibrary(this.#sourceOf(node)));
+    if (name === 'set' && call.arguments.length < 2) return false;
     return CHANGING.test(name) && maker.type !== 'ObjectExpression' && !isImported;
   }
 
@@ -133,8 +135,14 @@ export class Changes {
     const callee = this.#resolve(call.callee);
     const name = callee.type === 'MemberExpression' ? this.#syntax.textOf(callee) : '';
     if (/^Object\.(values|entries)$/.test(name)) return this.#follow(call, ['', ...path.slice(1)]);
+    // This is esbuild's `__toESM`, which gives a module's exports as they are and as `default`.
+    if (argument.type === 'CallExpression' && this.#steps.isModule(argument.callee)) return this.#follow(call, path);
     const isTarget = position === 0 && path.length === 0;
-    if (isTarget && (CHANGING_FIRST_ARGUMENT.test(name) || this.#isLibraryEffect(call))) return [call];
+    if (
+      isTarget &&
+      (CHANGING_FIRST_ARGUMENT.test(name) || (isLibrary(this.#sourceOf(call.callee)) && this.#isOpaqueEffect(call)))
+    )
+      return [call];
     const parameter = this.#parametersOf(callee)[position];
     if (parameter === undefined) return [];
     // What the function does at once, this call does. What it leaves for later stays where it is.
@@ -215,9 +223,14 @@ export class Changes {
     return hasState;
   }
 
-  #isLibraryEffect(call: CallExpression): boolean {
+  /** Whether code that cannot be read here is called for its effect. A parameter is left to who passes it. */
+  #isOpaqueEffect(call: CallExpression): boolean {
+    const declaration = this.#syntax.bindingAt(call.callee)?.declarations[0];
+    const value = this.#resolve(call.callee);
+    const isGlobal = this.#syntax.bindingAt(rootOf(value))?.scope === null;
+    if (isGlobal || isFunction(value) || (declaration && isFunction(this.#syntax.parentOf(declaration)))) return false;
     const name = /[\w$]*(?=\)?$)/.exec(this.#syntax.textOf(call.callee).slice(-50))?.[0] ?? '';
-    return isLibrary(this.#sourceOf(call.callee)) && this.#syntax.isDiscarded(call) && !READING.test(name);
+    return this.#syntax.isDiscarded(call) && !READING.test(name);
   }
 
   #sourceOf(node: Node): string | undefined {

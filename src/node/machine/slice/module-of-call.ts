@@ -49,7 +49,7 @@ function callAt(syntax: Syntax, file: string, { line, column }: CallLocation): N
   };
   return syntax.calls.findLast(({ loc, callee, arguments: [first] }) => {
     const name = callee.type === 'SequenceExpression' ? callee.expressions[0]! : callee;
-    const end = first?.loc!.start ?? { line: loc!.end.line, column: loc!.end.column - 1 };
+    const end = first?.loc?.start ?? { line: loc!.end.line, column: loc!.end.column - 1 };
     return compare(name.loc!.start) <= 0 && compare(end) > 0;
   });
 }

@@ -168,6 +168,7 @@ export class Slice {
       const owner = syntax.isDeferred(node, step.node) ? this.#steps.functionOf(step) : undefined;
       if (owner === undefined && !this.kept.has(step)) causes.push(node);
       for (const use of owner?.uses ?? []) {
+        if (this.#steps.stepAt(use) === step) continue;
         const call = syntax.callOf(use);
         if (!this.kept.has(step)) pending.add(call ?? use);
         else if (!call && changes.includes(node) && isFunction(syntax.valueOf(owner))) pending.add(use);

@@ -13,7 +13,8 @@ export interface Step {
 
 /** A function of this package that has such a string is known by it even in a minified bundle: `entry point#export`. */
 const OWN_EXPORT = /Symbol\.for\("(scriptorium\/\w+)#(\w+)"\)/;
-/** esbuild's `__esm` and `__require` under any name, and the `require` that a module makes for itself. */
+/** esbuild's `__commonJS`, `__esm` and `__require` under any name, and the `require` that a module makes for itself. */
+const MAKES_MODULE = /^\([^)]+\) => [\s\S]{0,200} = \{ exports: \{\} \}\)\.exports/;
 const MAKES_LOADER = /^\([^)]+\) => [\s\S]{0,200}[\w$]+ && \([\w$]+ = .*\([\w$]+ = 0\)\)/;
 const MAKES_REQUIRE = /^[\s\S]{0,500}'Dynamic require of "'|^[\w$.]*[rR]equire\w*\(import\.meta\.url\)$/;
 
@@ -75,7 +76,18 @@ export class Steps {
   functionOf(step: Step): Binding | undefined {
     const value = valueIn(step.node);
     const isInert = value && /Function|Class|ObjectExpression/.test(value.type) && !this.enclosesCall(step);
-    return isInert ? this.syntax.assignedTo(value) : undefined;
+    const binding = isInert ? this.syntax.assignedTo(value) : undefined;
+    return binding?.scope ? binding : undefined;
+  }
+
+  /** Whether a call of `callee` stands for the `require` of a CommonJS module that is part of the text. */
+  isModule(callee: Node): boolean {
+    const { syntax } = this;
+    const value = syntax.valueOf(syntax.bindingAt(callee));
+    return (
+      value?.type === 'CallExpression' &&
+      MAKES_MODULE.test(syntax.textOf(syntax.valueOf(syntax.bindingAt(value.callee))))
+    );
   }
 
   isRequire(binding: Binding | undefined): boolean {
