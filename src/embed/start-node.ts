@@ -1,8 +1,7 @@
 /** Loads what a node needs only when one is started. */
 import type { MachineType } from '../apps/typed/client/machine-client.ts';
+import { installedFile } from '../base/installed.ts';
 import type { Logger } from '../base/log.ts';
-import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
-import { checkServerRuntime } from '../base/runtime.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
 import type { EmbeddedNode } from './node.ts';
 import type { NodeSettings } from './servers.ts';
@@ -24,6 +23,7 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 /**
  * Starts a scribe and a worker in a thread of this process. The same call forms the cluster, joins it, restarts, or replaces a lost
  * disk. It resolves once the port listens, and does not wait for peers: `ready` does, and calls do until their deadline.
+ * A node without peers that is restarted with other code first deploys that, for up to 15 s.
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });
@@ -33,20 +33,7 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 export async function startNode<Of extends MachineType = MachineType>(
   options: NodeOptions<Of>,
 ): Promise<EmbeddedNode<Of>> {
-  checkArgument('options', options, OBJECT);
-  const { machine, logger, ...settings } = options;
-  if (logger !== undefined) checkArgument('logger', logger, LOGGER);
-  const source =
-    machine === undefined ? null : await (await import('./machine-source.ts')).sourceOf(machine, settings.secret);
-  checkServerRuntime();
-  const [{ EmbeddedNode }, { NodeThread }, { stderrLogger }] = await Promise.all([
-    import('./node.ts'),
-    import('./node-thread.ts'),
-    import('./channel/output.ts'),
-  ]);
-  const log = logger ?? stderrLogger(settings.address);
-  const thread = new NodeThread(settings, source, log);
-  const node = new EmbeddedNode<Of>(thread, log);
-  await thread.started;
-  return node;
+  // No bundler follows this import, so a node always runs from the installed files, which its threads need.
+  const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);
+  return await launch(options);
 }

@@ -8,6 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
+import { build } from 'esbuild';
 import { freePorts, reservePortBlock } from '../../src/net/free-ports.ts';
 import { walkThrough } from '../cli/document-programs.ts';
 import { Application } from '../harness/application.ts';
@@ -53,6 +54,14 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   const installed = join(folder, 'node_modules/scriptorium');
   assert.ok(readFileSync(join(installed, 'examples/counter.ts'), 'utf8').trimEnd().split('\n').length <= 15);
   cpSync(join(installed, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
+  // A bundler must not miss the optional peers, which only an installed package lacks.
+  await build({
+    entryPoints: [join(folder, 'counter.mjs')],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+  });
   const ports = await freePorts(6);
   const peers = ports.splice(3).map((port) => `127.0.0.1:${port}`);
   const copies = ports.map((port, at) => {

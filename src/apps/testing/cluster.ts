@@ -113,8 +113,8 @@ const LAST_MILLIS = 8.64e15;
 
 /**
  * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it serves.
- * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module. The
- * workers bundle that file, so it may be TypeScript, and the test's mocks do not reach it.
+ * @param machine - What `defineMachine` has returned, or the URL of any state machine's module. The
+ * workers bundle its source, so it may be TypeScript, and the test's mocks do not reach it.
  * @example
  *   await using cluster = await testCluster(seats);
  *   await cluster.client.commands.hold({ seat: 'A1', user: 'ann' });

@@ -2,7 +2,6 @@
  * Logs and printed text of the node's thread and of those below it. The application's thread writes them, and nobody waits for
  * that: through Node's own streams, a state machine that prints would stand still while the application is busy.
  */
-import { Writable } from 'node:stream';
 import { inspect } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import { type Logger, silentLogger } from '../../base/log.ts';
@@ -35,11 +34,12 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
     post(output);
   };
   for (const stream of ['stdout', 'stderr'] as const) {
-    const write = (chunk: Buffer, _encoding: unknown, done: () => void): void => {
-      send({ kind: 'print', stream, bytes: new Uint8Array(chunk) });
+    // The stream itself must stay: Node.js calls private methods of it.
+    process[stream]._writev = (chunks, done) => {
+      for (const { chunk, encoding } of chunks)
+        send({ kind: 'print', stream, bytes: new Uint8Array(Buffer.from(chunk, encoding)) });
       done();
     };
-    Object.defineProperty(process, stream, { value: new Writable({ write }) });
   }
   const at = (level: keyof Logger) => (fields: object, message: string) =>
     send({ kind: 'log', level, fields: cloneable(fields), message });

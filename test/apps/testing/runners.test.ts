@@ -62,7 +62,8 @@ test('node:test, with the URL of a module in TypeScript', async () => {
 const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
 test('node:test, with a definition in the file of the test', { skip: missing(NEW_NODE) }, async () => {
   const files = { 'a.test.ts': testFile('node:test', INLINE) };
-  assert.match(await run(files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
+  // `--watch` sets this variable, and never ends.
+  assert.match(await run(files, 'env', 'WATCH_REPORT_DEPENDENCIES=1', NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of budget(['threads'], ['forks', 'threads']))

@@ -4,11 +4,12 @@
  */
 
 import { once } from 'node:events';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { asCommonJs } from '../../../hosting.ts';
 import { optionsCheck, rules, ScriptoriumError, systemClock, textOf } from '../../../service.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
 import { releaseOf } from '../../typed/release/release.ts';
+import { startThread } from '../../typed/release/start-thread.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Description, Ending, Finding, Setup, Step, Trial, Verdict } from './steps.ts';
 
@@ -119,7 +120,7 @@ const checkOptions = optionsCheck<CheckOptions>({
  * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
  * differ as workers do: in clock and chance, in the queries that they get, and in their snapshots and restarts.
  * It needs the package fast-check, which draws and shrinks the steps.
- * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module.
+ * @param machine - What `defineMachine` has returned, or the URL of any state machine's module.
  * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });
  * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION, also without fast-check;
  * STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes more than a minute.
@@ -224,7 +225,7 @@ class Trials {
 
   constructor(setup: Setup) {
     // The loaders of a test runner would only slow the thread down.
-    this.#thread = new Worker(new URL('./thread.js', import.meta.url), { workerData: setup, execArgv: [] });
+    this.#thread = startThread(new URL('./thread.js', import.meta.url), setup);
     this.#thread.on('error', (error) => this.#ended.abort(error));
     this.#thread.on('exit', (code) => this.#ended.abort(new Error(`it has ended its thread with code ${code}`)));
     this.description = this.#answer();

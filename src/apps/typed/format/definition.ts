@@ -209,7 +209,7 @@ export interface CheckedDefinition<
   readonly queries: Queries;
 }
 
-/** What `defineMachine` returns: the default export of a state machine's module. */
+/** What `defineMachine` returns. */
 export interface Machine<
   State = unknown,
   Commands extends Handlers = Handlers,

@@ -1,11 +1,11 @@
 /** Turns what an application or a test names as its state machine into the code that workers run. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { Worker } from 'node:worker_threads';
 import { type Bundle, bundleModule } from '../../../hosting.ts';
 import { ScriptoriumError } from '../../../service.ts';
 import type { Machine } from '../format/definition.ts';
 import { type Frame, originOf, stampOf } from '../runtime/origin.ts';
+import { startThread } from './start-thread.ts';
 import type { Extracted } from './thread.ts';
 import { traitsOf } from './traits.ts';
 
@@ -71,19 +71,17 @@ async function wholeModuleOf(stack: readonly Frame[]): Promise<Release | null> {
 }
 
 async function extract({ definition }: Machine, stack: readonly Frame[]): Promise<Release> {
-  const thread = new Worker(new URL('./thread.js', import.meta.url), {
-    workerData: { stack, main: process.argv[1] },
-    execArgv: [],
-  });
+  const thread = startThread(new URL('./thread.js', import.meta.url), { stack, main: process.argv[1] });
   const extracted = await new Promise<Extracted>((resolve) => {
     const fail = (why: unknown): void =>
       resolve({
         code: 'STATE_MACHINE_FAILED',
         message: `the state machine in ${stack[0]?.path} cannot be loaded: ${why}`,
       });
-    // With --watch, Node.js sends messages of its own.
-    thread.on('message', (message) => message.extracted && resolve(message.extracted));
-    thread.on('error', fail).on('exit', () => fail('its thread has ended'));
+    thread
+      .on('message', resolve)
+      .on('error', fail)
+      .on('exit', () => fail('its thread has ended'));
   });
   await thread.terminate();
   if ('code' in extracted) throw new ScriptoriumError(extracted.code, extracted.message, { outcome: 'not-executed' });

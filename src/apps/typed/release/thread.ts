@@ -26,4 +26,4 @@ async function extract(): Promise<Extracted> {
   }
 }
 
-parentPort?.postMessage({ extracted: await extract() });
+parentPort?.postMessage(await extract());
