@@ -9,6 +9,7 @@ import { isScriptoriumError } from '../../base/errors.ts';
 import { Client } from '../../node/client/client.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
+import type { Caller } from './target.ts';
 
 const KEYS_AT_ONCE = 1000;
 
@@ -66,11 +67,11 @@ export const interpretRead = (action: Action, answer: Uint8Array): Said =>
   interpret(action, repliesToQuery(answer, 1)[0] as Reply);
 
 export class ClientAccess implements StoreAccess {
-  readonly #client: Promise<Client>;
+  readonly #client: Promise<Caller>;
 
-  /** `tls`: the directory with the certificates. */
-  constructor(addresses: readonly string[], tls?: string) {
-    this.#client = Client.connect({ workers: addresses, tls });
+  /** `through`: a caller, or the addresses of workers. `tls`: the directory with the certificates for those. */
+  constructor(through: Promise<Caller> | readonly string[], tls?: string) {
+    this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }
 
   async ready(): Promise<void> {

@@ -42,7 +42,10 @@ interface Stream {
 }
 
 export async function openStreams(context: WorkloadContext): Promise<Workload> {
-  return new StreamsWorkload(context, await Client.connect({ workers: context.target.workers }));
+  return new StreamsWorkload(
+    context,
+    await Client.connect({ workers: context.target.workers, tls: context.target.tls }),
+  );
 }
 
 const ANSWER_MILLIS = 2_000;
