@@ -19,8 +19,12 @@ import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import type machine from './typed/machine.ts';
 
 const TARGET = 1.2;
-const ROUND_MILLIS = 400;
-const WARMUP_CALLS = 3000;
+/** V8 compiles the path of a lone call only after thousands of them. */
+const WARMUP_ROUNDS = 6;
+const LOADS = [
+  { inFlight: 1000, calls: 40_000 },
+  { inFlight: 1, calls: 1000 },
+];
 const [COMMAND, QUERY] = [randomBytes(256), randomBytes(16)];
 const rounds = roundsAsked(7);
 const nodes = Number(process.argv[3] ?? 3);
@@ -38,12 +42,10 @@ const CALLS: Record<string, (service: LogService) => Record<string, Call>> = {
   },
 };
 
-async function microsPerCall(call: Call, inFlight: number): Promise<number> {
-  let [calls, isOver] = [0, false];
-  setTimeout(() => (isOver = true), ROUND_MILLIS);
+async function microsPerCall(call: Call, { inFlight, calls }: (typeof LOADS)[number]): Promise<number> {
   const before = process.cpuUsage();
   const caller = async (): Promise<void> => {
-    for (; !isOver; calls++) await call();
+    for (let done = 0; done < calls; done += inFlight) await call();
   };
   await Promise.all(Array.from({ length: inFlight }, caller));
   const { user, system } = process.cpuUsage(before);
@@ -51,14 +53,16 @@ async function microsPerCall(call: Call, inFlight: number): Promise<number> {
 }
 
 async function compare(name: string, calls: readonly Call[]): Promise<void> {
-  for (const call of calls) for (let done = 0; done < WARMUP_CALLS; done++) await call();
-  for (const inFlight of [1, 1000]) {
+  for (const load of LOADS) {
+    await inTurn(calls, { rounds: WARMUP_ROUNDS }, (call) => microsPerCall(call, load));
     const [direct = [], across = []] = await inTurn(calls, { rounds, alternates: true }, (call) =>
-      microsPerCall(call, inFlight),
+      microsPerCall(call, load),
     );
     const ratio = medianRatio(across, direct);
     const costs = `WorkerNode ${median(direct)!.toFixed(1)} µs, startNode ${median(across)!.toFixed(1)} µs`;
-    console.log(`${name}, ${inFlight} in flight: ${costs}, ${ratio.toFixed(2)} ×${ratio > TARGET ? ': MISSED' : ''}`);
+    console.log(
+      `${name}, ${load.inFlight} in flight: ${costs}, ${ratio.toFixed(2)} ×${ratio > TARGET ? ': MISSED' : ''}`,
+    );
     if (ratio > TARGET) process.exitCode = 1;
   }
 }

@@ -6,10 +6,12 @@ import type { Logger } from '../base/log.ts';
 import { type Call, Calls } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
+import type { Proposed } from '../node/client/results.ts';
 import type { WorkerNode } from '../start-worker.ts';
 import { packError } from './channel/errors.ts';
-import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, readFrame } from './channel/frames.ts';
+import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './channel/frames.ts';
 import type { Answer, Request } from './channel/messages.ts';
+import { queriesIn } from './channel/shared-reads.ts';
 import { REQUESTS, type RequestContext, type Requests } from './requests.ts';
 import type { Servers } from './servers.ts';
 
@@ -69,17 +71,20 @@ export class Callee {
 
   readonly #begin = ({ id, flags, count, value, bytes }: Item & { readonly bytes: Buffer }): void => {
     const signal = flags & MAY_ABORT ? this.#signalOf(id) : undefined;
-    const failed = (error: unknown): void => this.#fail(id, error);
-    if (count === 0) {
-      this.#withWorker({ deadlineMillis: value, signal } as CallOptions, (worker, left) =>
-        worker.read(bytes, left),
-      ).then((answer) => this.#answer({ id, flags, count, value: 0, bytes: answer }), failed);
-      return;
-    }
     const options = { deadlineMillis: value, signal, evenIfFull: (flags & EVEN_IF_FULL) !== 0 } as ProposeOptions;
-    this.#withWorker(options, (worker, left) => worker.proposeFor(new EncodedCommands(bytes, count), left)).then(
-      ({ firstIndex, results }) => this.#answer({ id, flags, count, value: firstIndex, bytes: results }),
-      failed,
+    const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
+    const refuse = (position: number, error: unknown): void =>
+      this.#post({ kind: 'error', id, position, error: packError(error) });
+    this.#withWorker<Proposed | null>(options, (worker, left) =>
+      flags & READS
+        ? worker.readFor(queriesIn(bytes), left, answer, refuse)
+        : worker.proposeFor(new EncodedCommands(bytes, count), left),
+    ).then(
+      (proposed) => {
+        this.#aborts.delete(id);
+        if (proposed !== null) answer(proposed.firstIndex, proposed.results);
+      },
+      (error: unknown) => this.#fail(id, error),
     );
   };
 
@@ -121,7 +126,6 @@ export class Callee {
   }
 
   #answer(item: Item): void {
-    if (item.flags & MAY_ABORT) this.#aborts.delete(item.id);
     if (this.#frames.isEmpty) systemClock.afterThis(this.#frames.flush);
     this.#frames.add(item);
   }
@@ -131,7 +135,7 @@ export class Callee {
   }
 
   #post(answer: Answer): void {
-    this.#aborts.delete(answer.id);
+    if (!('position' in answer)) this.#aborts.delete(answer.id);
     this.#frames.flush();
     this.#port.postMessage(answer);
   }

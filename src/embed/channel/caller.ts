@@ -5,13 +5,16 @@
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { Batcher } from '../../net/rpc/batcher.ts';
 import { type Call, Calls } from '../../node/client/calls.ts';
 import { checkQuery } from '../../node/client/commands.ts';
-import type { CallOptions } from '../../node/client/log-service.ts';
+import { type CallOptions, checkCallOptions, checkProposeOptions } from '../../node/client/log-service.ts';
 import { Proposer } from '../../node/client/proposer.ts';
+import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { unpackError } from './errors.ts';
-import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, readFrame } from './frames.ts';
+import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './frames.ts';
 import type { Answer, ToThread } from './messages.ts';
+import { SharedReads } from './shared-reads.ts';
 
 const MAX_CALL_BYTES = 128 * 1024;
 /** The thread holds at most this much for the application. Further calls wait here, in order, until their deadline. */
@@ -36,6 +39,7 @@ interface Outgoing extends Item {
   readonly call: Call<unknown>;
   readonly size: number;
   readonly request: OutgoingRequest | null;
+  readonly reads: SharedReads | null;
 }
 
 export class Caller {
@@ -48,6 +52,11 @@ export class Caller {
     (call, { count, section }) => this.#enqueue(call as Call<unknown>, count, section, null),
     'unnumbered',
   );
+  readonly #reads = new Batcher<SharedReads>({
+    maxBytes: () => MAX_CALL_BYTES,
+    create: (expectedBytes) => new SharedReads(expectedBytes),
+    send: (reads, options) => this.#startReads(reads, options),
+  });
   readonly #unsent = new Set<Outgoing>();
   readonly #sent = new Map<number, Outgoing>();
   #sentBytes = 0;
@@ -63,10 +72,13 @@ export class Caller {
   }
 
   read(query: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    return this.#calls.start<Uint8Array>(options, (call) => {
+    try {
+      checkCallOptions(options);
       checkQuery(query);
-      this.#enqueue(call as Call<unknown>, 0, query, null);
-    });
+    } catch (refusal) {
+      return Promise.reject(refusal); // not an async function, which would cost every query a second promise
+    }
+    return this.#reads.batchFor(ENTRY_HEADER_BYTES + query.length, options).add(query);
   }
 
   request(request: OutgoingRequest, options: CallOptions): Promise<unknown> {
@@ -79,9 +91,9 @@ export class Caller {
   }
 
   receive(answer: Answer): void {
-    const call = this.#take(answer.id);
-    if (answer.kind === 'result') call?.resolve(answer.result);
-    else call?.reject(unpackError(answer.error));
+    if (answer.kind === 'result') this.#take(answer.id)?.resolve(answer.result);
+    else if (answer.position === undefined) this.#take(answer.id)?.reject(unpackError(answer.error));
+    else this.#answerQuery(answer.id, answer.position, unpackError(answer.error));
   }
 
   /** Resolves when the calls that are open now have ended. */
@@ -102,13 +114,28 @@ export class Caller {
     this.#calls.rejectAll(this.#whyClosed);
   }
 
-  #enqueue(call: Call<unknown>, count: number, bytes: Uint8Array, request: OutgoingRequest | null): void {
+  #startReads(reads: SharedReads, options: CallOptions): void {
+    const { queries } = reads;
+    const begin = (call: Call<unknown>): void => {
+      call.onEnd(() => queries.release());
+      this.#enqueue(call, queries.count, queries.section, null, reads);
+    };
+    this.#calls.start(options, begin, undefined, checkProposeOptions).catch(reads.rejectRest);
+  }
+
+  #enqueue(
+    call: Call<unknown>,
+    count: number,
+    bytes: Uint8Array,
+    request: OutgoingRequest | null,
+    reads: SharedReads | null = null,
+  ): void {
     if (this.#whyClosed !== null) throw new ScriptoriumError('CLOSED', this.#whyClosed);
     const id = (this.#lastId + 1) & MAX_ID;
     this.#lastId = id;
-    const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0);
-    const size = CALL_BYTES + (request === null ? bytes.length : movedBytes(request));
-    const outgoing = { id, flags, count, value: 0, bytes, call, size, request };
+    const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | (reads === null ? 0 : READS);
+    const size = (reads === null ? 1 : count) * CALL_BYTES + (request === null ? bytes.length : movedBytes(request));
+    const outgoing = { id, flags, count, value: 0, bytes, call, size, request, reads };
     call.onEnd(() => {
       if (this.#sent.has(id)) this.#post({ kind: 'abort', id });
       else this.#unsent.delete(outgoing);
@@ -123,6 +150,8 @@ export class Caller {
   }
 
   readonly #flush = (): void => {
+    this.proposer.flush();
+    this.#reads.flush();
     this.#isScheduled = false;
     const now = systemClock.now();
     for (const outgoing of this.#unsent) {
@@ -150,7 +179,7 @@ export class Caller {
       }
     }
     call.deadlineAt = now + deadlineMillis + GRACE_MILLIS;
-    call.sent = request?.writes ?? outgoing.count > 0;
+    call.sent = request?.writes ?? outgoing.reads === null;
     this.#sent.set(id, outgoing);
     this.#sentBytes += outgoing.size;
   }
@@ -159,8 +188,14 @@ export class Caller {
     this.#port.postMessage(message, transfer);
   }
 
-  readonly #resolve = ({ id, count, value, bytes }: Item): void =>
-    this.#take(id)?.resolve(count === 0 ? bytes : { firstIndex: value, results: bytes });
+  readonly #resolve = ({ id, flags, value, bytes }: Item): void => {
+    if (flags & READS) this.#answerQuery(id, value, bytes);
+    else this.#take(id)?.resolve({ firstIndex: value, results: bytes });
+  };
+
+  #answerQuery(id: number, position: number, answer: Uint8Array | Error): void {
+    if (this.#sent.get(id)?.reads?.answer(position, answer) === true) this.#take(id)?.resolve(null);
+  }
 
   #take(id: number): Call<unknown> | undefined {
     const outgoing = this.#sent.get(id);

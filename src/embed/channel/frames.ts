@@ -6,17 +6,17 @@ import type { MessagePort } from 'node:worker_threads';
 
 export interface Item {
   readonly id: number;
-  /** Of a call: `EVEN_IF_FULL` and `MAY_ABORT`. */
   readonly flags: number;
-  /** How many commands `bytes` holds or answers; 0 for a query. */
+  /** How many commands or queries the call has. */
   readonly count: number;
-  /** Of a call: its deadline in milliseconds. Of an answer: the index of the first command. */
+  /** Of a call: its deadline in milliseconds. Of an answer: the index of the first command, or the position of the query. */
   readonly value: number;
   readonly bytes: Uint8Array;
 }
 
 export const EVEN_IF_FULL = 1;
 export const MAY_ABORT = 2;
+export const READS = 4;
 
 /** A small frame travels as text, which needs no memory outside the heap. */
 export type Frame = ArrayBuffer | string;

@@ -16,7 +16,8 @@ export type ToThread = Request | { readonly kind: 'abort'; readonly id: number }
 
 export type Answer =
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
-  | { readonly kind: 'error'; readonly id: number; readonly error: PackedError };
+  /** With `position`, only that query of the call has failed. */
+  | { readonly kind: 'error'; readonly id: number; readonly position?: number; readonly error: PackedError };
 
 export type Output =
   | { readonly kind: 'log'; readonly level: keyof Logger; readonly fields: object; readonly message: string }

@@ -176,18 +176,13 @@ export class Call<T> {
     this.#reject(isWrong ? inDoubt(error) : error);
   }
 
-  /**
-   * Retries a call that failed without effect, and a numbered call also if its answer was lost. STATE_MACHINE_FAILED is
-   * final: a retry could crash other workers.
-   */
+  /** Retries a call that failed without effect, and a numbered call also if its answer was lost. */
   retry(error: unknown, pauseMillis: number, again: () => void): void {
     if (this.#settled) return;
     const typed = isScriptoriumError(error) ? error : null;
     const harmless = !this.sent || typed?.outcome === 'not-executed';
-    const lostAnswer = typed?.code === 'CONNECTION_LOST' || typed?.code === 'LEADERSHIP_LOST';
-    const passing = typed?.retriable === true || lostAnswer;
     const mayRepeat = this.#session !== null || this.isSynthetic;
-    if (!(harmless || (lostAnswer && mayRepeat)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
+    if (!(harmless || (isLostAnswer(typed) && mayRepeat)) || !mayPass(error)) {
       this.reject(error);
       return;
     }
@@ -329,6 +324,13 @@ export class Calls {
     else this.#sweepLater();
   }
 }
+
+const isLostAnswer = (error: ScriptoriumError | null): boolean =>
+  error?.code === 'CONNECTION_LOST' || error?.code === 'LEADERSHIP_LOST';
+
+/** Whether a later attempt may succeed. STATE_MACHINE_FAILED is final: a retry could crash other workers. */
+export const mayPass = (error: unknown): boolean =>
+  isScriptoriumError(error) && (error.retriable || isLostAnswer(error)) && error.code !== 'STATE_MACHINE_FAILED';
 
 const inDoubt = (error: ScriptoriumError): ScriptoriumError =>
   new ScriptoriumError(error.code, `${error.message}; an earlier attempt may have taken effect`, {

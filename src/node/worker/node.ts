@@ -23,7 +23,7 @@ import type { ObjectId } from '../../wire/objects.ts';
 import { rangesIn } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { TICKET } from '../../wire/ticket.ts';
-import { Backoff, type Call, Calls } from '../client/calls.ts';
+import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
 import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
@@ -269,6 +269,39 @@ export abstract class BareWorker implements LogService {
     return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query, options.signal));
   }
 
+  /**
+   * Several queries with one deadline, for a caller in another thread. A rejection concerns all that have no outcome yet.
+   * @internal
+   */
+  readFor(
+    queries: readonly Uint8Array[],
+    { deadlineMillis, signal }: CallOptions,
+    answered: (position: number, answer: Uint8Array) => void,
+    failed: (position: number, error: unknown) => void,
+  ): Promise<null> {
+    return this.#calls.start<null>({ deadlineMillis, signal } as CallOptions, (call) => {
+      this.#checkRunning();
+      let open = queries.length;
+      const settle = <Outcome>(
+        tell: (position: number, outcome: Outcome) => void,
+        position: number,
+        outcome: Outcome,
+      ): void => {
+        if (!call.settled) tell(position, outcome);
+        if (--open === 0) call.resolve(null);
+      };
+      const attempt = (position: number, timeoutMillis = call.remainingMillis): void => {
+        if (call.settled) return;
+        this.#readOnce(queries[position]!, timeoutMillis, signal).then(
+          (answer) => settle(answered, position, answer),
+          (error: unknown) =>
+            mayPass(error) ? this.#again(call, error, () => attempt(position)) : settle(failed, position, error),
+        );
+      };
+      for (let position = 0; position < queries.length; position++) attempt(position, deadlineMillis);
+    });
+  }
+
   async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkRunning();
     checkBytes('a ticket', ticket);
@@ -446,14 +479,14 @@ export abstract class BareWorker implements LogService {
     this.#forwarding.to(address).then((client) => client.passOn(call, commands, again), again);
   }
 
+  #readOnce(query: Uint8Array, timeoutMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
+    const reading = this.#current?.read(query, timeoutMillis, signal);
+    return reading ?? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'));
+  }
+
   #tryRead(call: Call<Uint8Array>, query: Uint8Array, signal: AbortSignal | undefined): void {
     if (call.settled) return;
-    const current = this.#current;
-    const reading =
-      current === null
-        ? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'))
-        : current.read(query, call.remainingMillis, signal);
-    reading.then(
+    this.#readOnce(query, call.remainingMillis, signal).then(
       (answer) => call.resolve(answer),
       (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query, signal)),
     );

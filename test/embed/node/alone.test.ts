@@ -27,7 +27,9 @@ test('one node', async (context) => {
       code: 'INVALID_INPUT',
       issues: [{ message: 'no number', path: [] }],
     });
-    await assert.rejects(node.read(Buffer.of(255)), { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
+    const [wrong, beside] = [node.read(Buffer.of(255)), node.queries.count()];
+    await assert.rejects(wrong, { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
+    assert.equal(await beside, 1);
     await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
     await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
   });
