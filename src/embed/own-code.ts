@@ -4,8 +4,8 @@ import { pause, systemClock } from '../base/clock.ts';
 import type { NodeSettings, Servers } from './servers.ts';
 
 /** The trial of a large state takes longer, and the old code serves meanwhile. */
-const MAX_WAIT_MILLIS = 15_000;
-const POLL_MILLIS = 20;
+const MAX_WAIT_MILLIS = 30_000;
+const POLL_MILLIS = 50;
 
 /** Among several nodes, a deploy waits for the others to be restarted. Ask before the servers make the directory. */
 export const restartsAlone = ({ directory, address, peers = [] }: NodeSettings): boolean =>
@@ -25,6 +25,11 @@ export async function ownCodeRuns(servers: Servers): Promise<void> {
   void servers.failed.then(() => {
     end = 0;
   });
-  const isPending = (): boolean => servers.whyNotReady() !== null || servers.worker?.status().deploy?.refusal === null;
-  while (systemClock.now() < end && isPending()) await pause(POLL_MILLIS);
+  const waitWhile = async (isPending: () => boolean): Promise<void> => {
+    while (systemClock.now() < end && isPending()) await pause(POLL_MILLIS);
+  };
+  await waitWhile(() => servers.whyNotReady() !== null);
+  // Only a worker that has applied the log knows which code that names. If it fails to, the first call says why.
+  await servers.worker?.ready({ deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) }).catch(() => {});
+  await waitWhile(() => servers.worker?.status().deploy?.refusal === null);
 }

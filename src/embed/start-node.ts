@@ -23,7 +23,7 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 /**
  * Starts a scribe and a worker in a thread of this process. The same call forms the cluster, joins it, restarts, or replaces a lost
  * disk. It resolves once the port listens, and does not wait for peers: `ready` does, and calls do until their deadline.
- * A node without peers that is restarted with other code first deploys that, for up to 15 s.
+ * A node without peers that is restarted with other code first deploys that, for up to 30 s.
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });

@@ -28,7 +28,7 @@ function load(name: string, source: string) {
 test('a default export has the hash of its URL, and a named one only its own code and lines', async () => {
   const { default: machine, next } = await load(
     'two.mjs',
-    `export default make('OLD');\nexport const next = make('NEW');`,
+    `export default make('OLD'); // for startNode()\nexport const next = make('NEW');`,
   );
   const { hash } = await bundleModule(pathToFileURL(join(folder, 'two.mjs')));
   assert.equal((await sourceOf(machine)).bundle?.hash, hash);

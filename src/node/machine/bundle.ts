@@ -4,10 +4,9 @@
  */
 
 import { realpathSync } from 'node:fs';
-import { createRequire, isBuiltin } from 'node:module';
+import { isBuiltin } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type * as Esbuild from 'esbuild';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { restoreNonBlocking } from '../../base/line-output.ts';
 import {
@@ -20,6 +19,7 @@ import {
   NOWHERE,
   runtimeOf,
 } from './code.ts';
+import { type Esbuild, privateEsbuild } from './esbuild.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
 
 const EXTERNAL = 'external';
@@ -133,19 +133,6 @@ const SETTINGS = {
     __dirname: JSON.stringify(NOWHERE),
   },
 } as const satisfies Esbuild.BuildOptions;
-
-/** esbuild keeps a child process. This instance can be stopped without harm to other users of esbuild in this process. */
-function privateEsbuild(): typeof Esbuild {
-  const require = createRequire(import.meta.url);
-  // After an `fstat` of a pipe, Node.js leaves symbolic links unresolved, and a linked esbuild would not find its binary.
-  const path = realpathSync.native(require.resolve('esbuild'));
-  const shared = require.cache[path];
-  delete require.cache[path];
-  const own: typeof Esbuild = require(path);
-  if (shared === undefined) delete require.cache[path];
-  else require.cache[path] = shared;
-  return own;
-}
 
 /** Leaves out this package and native ones. In their place, the bundle has a line with their name and version. */
 function externals(directory: string, packages: Map<string, NativePackage>): Esbuild.Plugin {

@@ -115,6 +115,7 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
     /changes/,
   ],
   [`let t = 1; globalThis.raise = () => t++; Array.of(() => t)`, CHANGED],
+  [`import { LIMIT, connect } from 'common'; connect('SERVER'); Array.of(LIMIT)`, /uses `common`, which/],
   [`let t = 1; Array.of(() => t); t = 2`, CHANGED],
   [`let t = 1; go(() => t++); Array.of(() => t)`, CHANGED],
   [`let t = 1; go(() => { t++; Array.of(t) })`, CHANGED],

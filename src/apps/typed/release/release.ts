@@ -53,7 +53,6 @@ async function releaseOfDefinition(machine: Machine): Promise<Release> {
 async function wholeModuleOf(stack: readonly Frame[]): Promise<Release | null> {
   for (const { path, line, column, stamp } of stack) {
     const text = stamp === '' ? '' : readFileSync(path, 'utf8');
-    if (APPLICATION.test(text)) break;
     const before = text.split('\n')[line - 1]?.slice(0, column - 1) ?? '';
     // A helper may make the machine. Any other function may have made several.
     if (/(\breturn|=>|^) +(\(0, )?[\w.]*\)?$/.test(before)) continue;
@@ -64,8 +63,9 @@ async function wholeModuleOf(stack: readonly Frame[]): Promise<Release | null> {
     );
     if (statement === undefined || (name !== undefined && (/^\s/.test(statement) || !exported.test(text)))) break;
     const module = pathToFileURL(path);
-    const bundle = await bundleModule(module);
-    return APPLICATION.test(bundle.text) ? null : { module, bundle };
+    // The bundle decides, since it has the imports and no comments. That of a whole application may fail.
+    const bundle = await bundleModule(module).catch((error) => (APPLICATION.test(text) ? null : Promise.reject(error)));
+    return bundle === null || APPLICATION.test(bundle.text) ? null : { module, bundle };
   }
   return null;
 }

@@ -3,10 +3,20 @@
  * parameters and results. It cannot see into packages: there, a call whose result is not used counts as a change.
  */
 import { isBuiltin } from 'node:module';
-import type { CallExpression, MemberExpression, Node } from 'estree';
 import { isOwnPackage } from '../code.ts';
 import type { Steps } from './steps.ts';
-import { type Binding, isFunction, isIteration, keyOf, rootOf, type Syntax, walk } from './syntax.ts';
+import {
+  type Binding,
+  type CallExpression,
+  isFunction,
+  isIteration,
+  keyOf,
+  type MemberExpression,
+  type Node,
+  rootOf,
+  type Syntax,
+  walk,
+} from './syntax.ts';
 
 const CHANGING = /^(set|add|delete|clear|push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin)$/;
 const CHANGING_FIRST_ARGUMENT =
@@ -229,7 +239,7 @@ export class Changes {
     const value = this.#resolve(call.callee);
     const isGlobal = this.#syntax.bindingAt(rootOf(value))?.scope === null;
     if (isGlobal || isFunction(value) || (declaration && isFunction(this.#syntax.parentOf(declaration)))) return false;
-    const name = /[\w$]*(?=\)?$)/.exec(this.#syntax.textOf(call.callee).slice(-50))?.[0] ?? '';
+    const name = this.#syntax.calledName(call);
     return this.#syntax.isDiscarded(call) && !READING.test(name);
   }
 

@@ -3,9 +3,8 @@ import { readFileSync } from 'node:fs';
 import { isBuiltin, SourceMap, type SourceMapping } from 'node:module';
 import { dirname, extname, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type * as Esbuild from 'esbuild';
-import type { Position } from 'estree';
 import { isOwnPackage } from '../code.ts';
+import type { Esbuild } from '../esbuild.ts';
 
 /** A place in a source file. `line` and `column` count from 0. */
 export interface Original {
@@ -16,6 +15,9 @@ export interface Original {
   /** Of an identifier that esbuild has renamed. */
   readonly name: string | undefined;
 }
+
+/** A place in the flat text. Its `line` counts from 1. */
+export type Position = Pick<Original, 'line' | 'column'>;
 
 export interface FlatModule {
   readonly text: string;
@@ -44,7 +46,7 @@ export async function flatten(esbuild: typeof Esbuild, entry: string, main?: str
     sourcesContent: false,
     legalComments: 'none',
     logLevel: 'silent',
-    plugins: [ownFiles(directory)],
+    plugins: [ownFiles(entry)],
   });
   const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
   const map = new SourceMap(JSON.parse(output('.js.map')));
@@ -61,10 +63,11 @@ export async function flatten(esbuild: typeof Esbuild, entry: string, main?: str
 }
 
 /** What cannot be found or is no code stays an import too: that is an error only if the slice needs it. */
-function ownFiles(directory: string): Esbuild.Plugin {
+function ownFiles(entry: string): Esbuild.Plugin {
+  const directory = dirname(entry);
   const setup = (build: Esbuild.PluginBuild): void => {
     build.onResolve({ filter: /^/ }, async ({ path, resolveDir, kind, pluginData }) => {
-      if (pluginData === RESOLVING || kind === 'entry-point') return undefined;
+      if (pluginData === RESOLVING || path === entry || kind === 'entry-point') return undefined;
       if (isBuiltin(path) || isOwnPackage(path)) return { external: true };
       const wanted = path.startsWith('file:') ? fileURLToPath(path) : path;
       const find = async (from: string) =>

@@ -1,15 +1,14 @@
 /** Makes a module of one call in an application. docs/decisions/0116-inline-machines.md has the reasons and the limits. */
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
-import type * as Esbuild from 'esbuild';
-import type { Node, Position } from 'estree';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { CallLocation } from '../code.ts';
-import { flatten } from './flatten.ts';
+import type { Esbuild } from '../esbuild.ts';
+import { flatten, type Position } from './flatten.ts';
 import { print } from './print.ts';
 import { Slice, Unsliceable } from './slice.ts';
 import { Steps } from './steps.ts';
-import { Syntax } from './syntax.ts';
+import { type Node, Syntax } from './syntax.ts';
 
 const REMEDY =
   'it runs apart from the application, and alike on every host, so let it use only constants and functions, and send all else in a command; or make it the default export of a file of its own, and give the URL of that';

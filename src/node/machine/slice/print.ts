@@ -1,10 +1,8 @@
 /** Writes a slice as a module whose default export is the value of the call. Its text tells nothing of what was left out. */
-import type { Scope } from 'eslint-scope';
-import type { Node } from 'estree';
 import type { Original } from './flatten.ts';
 import type { Slice } from './slice.ts';
 import type { Step, Steps } from './steps.ts';
-import { type Binding, endOf, keyOf, startOf, walk } from './syntax.ts';
+import { type Binding, endOf, keyOf, type Node, type Scope, startOf, walk } from './syntax.ts';
 
 const BASE_64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 

@@ -3,15 +3,16 @@
  * refuses a call that depends on the process or on the running application, since every worker must come to the same value.
  */
 import { isBuiltin } from 'node:module';
-import type { Node } from 'estree';
 import { isOwnPackage } from '../code.ts';
 import { Changes, isLibrary } from './changes.ts';
 import type { Step, Steps } from './steps.ts';
-import { type Binding, isFunction, keyOf, type Syntax, walk } from './syntax.ts';
+import { type Binding, isFunction, keyOf, type Node, type Syntax, walk } from './syntax.ts';
 
 const HOST_GLOBALS = /^(process|fetch|WebSocket|eval|__dirname|__filename)$/;
 /** Refused only in what runs as the module loads. */
 const EFFECT_GLOBALS = /^(console|setTimeout|setInterval|setImmediate)$/;
+/** Any other call of a package for its effect may start a server as well as change a setting. */
+const CONFIGURING = /^(enable|set([A-Z]|$)|config|extend|locale)/;
 const PURE_MODULES =
   /^((node:)?(assert|buffer|crypto|events|path|querystring|string_decoder|url|util|zlib)|scriptorium\/(machine|logs|service))(\/|$)/;
 
@@ -196,6 +197,8 @@ export class Slice {
   #initializes(change: Node, binding: Binding): boolean {
     const steps = this.#steps;
     const step = steps.stepAt(change);
+    const isOfPackage = change.type === 'CallExpression' && steps.sources.has(binding);
+    if (isOfPackage && !CONFIGURING.test(this.#syntax.calledName(change))) return false;
     // A function that makes the change is handed to somebody, who may call it at any time.
     if (change.type === 'Identifier' && this.#syntax.bindingAt(change) !== binding) return false;
     if (this.#syntax.isDeferred(change, step.node) || !steps.precedesCall(step)) return false;

@@ -1,6 +1,5 @@
 /** Cuts the blocks around a call into steps, each of which a slice has either whole or not at all. */
-import type { Node } from 'estree';
-import { type Binding, endOf, isFunction, keyOf, type Syntax, startOf, walk } from './syntax.ts';
+import { type Binding, endOf, isFunction, keyOf, type Node, type Syntax, startOf, walk } from './syntax.ts';
 
 /** A statement, or one part of a list of declarations, imports or expressions. */
 export interface Step {

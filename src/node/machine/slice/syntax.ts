@@ -1,8 +1,18 @@
 /** The syntax tree of a flat module, with the parent of each node and the binding that each name refers to. */
 import { parse } from 'acorn';
 import { analyze, type Scope } from 'eslint-scope';
-import type { Function as FunctionNode, Identifier, Node, Program, SimpleCallExpression } from 'estree';
+import type {
+  CallExpression,
+  Function as FunctionNode,
+  Identifier,
+  MemberExpression,
+  Node,
+  Program,
+  SimpleCallExpression,
+} from 'estree';
 import type { FlatModule, Original } from './flatten.ts';
+
+export type { CallExpression, MemberExpression, Node, Scope };
 
 /** A variable, a global (also as `globalThis.name`), or a CommonJS module's `exports.name`. */
 export interface Binding {
@@ -118,6 +128,14 @@ export class Syntax {
     if ('callee' in parent)
       return parent.callee === node || isIteration(parent) ? (parent as SimpleCallExpression) : undefined;
     return parent !== node && rootOf(parent) === rootOf(node) ? this.callOf(parent) : undefined;
+  }
+
+  /** `b` of `b()`, `a.b()` and `(0, a.b)()`, also if it was imported under another name. */
+  calledName({ callee }: CallExpression): string {
+    const last = callee.type === 'SequenceExpression' ? callee.expressions.at(-1)! : callee;
+    if (last.type !== 'Identifier') return keyOf(last);
+    const declaration = this.parentOf(this.bindingAt(last)?.declarations[0] ?? last);
+    return declaration.type === 'ImportSpecifier' ? this.textOf(declaration.imported) : keyOf(declaration) || last.name;
   }
 
   /** Whether `node` is in a function within `outer` that is not called on the spot. */
