@@ -1,8 +1,8 @@
 /** Loads what a node needs only when one is started. */
 import type { MachineType } from '../apps/typed/client/machine-client.ts';
-import { installedFile } from '../base/installed.ts';
 import type { Logger } from '../base/log.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
+import { installedFile } from './installed.ts';
 import type { EmbeddedNode } from './node.ts';
 import type { NodeSettings } from './servers.ts';
 

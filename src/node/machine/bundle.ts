@@ -19,7 +19,7 @@ import {
   NOWHERE,
   runtimeOf,
 } from './code.ts';
-import { type Esbuild, privateEsbuild } from './esbuild.ts';
+import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
 
 const EXTERNAL = 'external';

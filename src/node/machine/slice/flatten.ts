@@ -4,7 +4,7 @@ import { isBuiltin, SourceMap, type SourceMapping } from 'node:module';
 import { dirname, extname, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isOwnPackage } from '../code.ts';
-import type { Esbuild } from '../esbuild.ts';
+import type { Esbuild } from '../programs/esbuild.ts';
 
 /** A place in a source file. `line` and `column` count from 0. */
 export interface Original {

@@ -3,7 +3,7 @@ import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { CallLocation } from '../code.ts';
-import type { Esbuild } from '../esbuild.ts';
+import type { Esbuild } from '../programs/esbuild.ts';
 import { flatten, type Position } from './flatten.ts';
 import { print } from './print.ts';
 import { Slice, Unsliceable } from './slice.ts';

@@ -2,14 +2,14 @@
 // Renamed, because bundles are often given a first line that imports the plain name.
 import { createRequire as requireFrom } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { ScriptoriumError } from './errors.ts';
-import { VERSION } from './version.ts';
+import { ScriptoriumError } from '../base/errors.ts';
+import { VERSION } from '../base/version.ts';
 
 /** `path` is relative to dist/src. Throws NOT_BUILT in a bundle unless the same version is installed where that can import it. */
 export function installedFile(path: string): URL {
   // A bundle in CommonJS has no URL.
   const here = import.meta.url ?? __filename;
-  if (here.endsWith('/base/installed.js')) return new URL(`../${path}`, here);
+  if (here.endsWith('/embed/installed.js')) return new URL(`../${path}`, here);
   const require = requireFrom(here);
   let found = 'none';
   try {
