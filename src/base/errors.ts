@@ -254,7 +254,7 @@ export class ScriptoriumError extends Error {
   readonly outcome: Outcome;
   /** True if the same call may succeed later, without any other change. */
   readonly retriable: boolean;
-  /** Only with INDEX_TAKEN: the index that the next entry or record gets. */
+  /** With INDEX_TAKEN: the index that the next entry or record gets. With RANGE_GONE after `truncateSuffix`: where it cut. */
   declare readonly nextIndex?: number;
   /** Only with INVALID_INPUT: what the schema has found. */
   declare readonly issues?: readonly InputIssue[];

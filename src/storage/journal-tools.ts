@@ -3,6 +3,7 @@
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import type { ScriptoriumError } from '../base/errors.ts';
+import { asUserSees, checkpointSublog, isHidden, storedCheckpoint } from './checkpoints.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -45,7 +46,26 @@ export function inspectDirectory(directory: string, maxBlocks = 100): Promise<In
   return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
 }
 
-function toReport({ failure, ...found }: NativeInspection): InspectReport {
+function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
+  const checkpoints = new Map(
+    logs.filter(({ sublog }) => isHidden(sublog)).map((log) => [log.sublog, storedCheckpoint(log)]),
+  );
+  return logs
+    .filter(({ sublog }) => !isHidden(sublog))
+    .map(({ value, ...log }) => {
+      const checkpoint = checkpoints.get(checkpointSublog(log.sublog));
+      return checkpoint ? { ...log, checkpointBytes: checkpoint.bytes } : log;
+    });
+}
+
+const toCut = ({ keeps, loses, ...place }: Cut): Cut => ({
+  ...place,
+  keeps: keeps.filter(({ sublog }) => !isHidden(sublog)),
+  loses: { ...loses, batches: loses.batches.map(asUserSees) },
+});
+
+function toReport({ failure, ...native }: NativeInspection): InspectReport {
+  const found = { ...native, logs: toLogs(native.logs), damage: native.damage.map(asUserSees) };
   if (failure === null) return { ...found, verdict: found.report.tail, failure: null };
   const { file, offset } = failure;
   const error = toScriptoriumError(failure) as ScriptoriumError;
@@ -71,7 +91,7 @@ export interface RepairPlan extends InspectReport {
 export function planRepair(directory: string): Promise<RepairPlan> {
   return promising(async () => {
     const { headers, cut, ...found } = await addon().planRepair(directory);
-    return { ...toReport(found), headers, cut };
+    return { ...toReport(found), headers, cut: cut && toCut(cut) };
   });
 }
 

@@ -14,6 +14,8 @@ export interface JournalIdentity {
 export interface DamagedRange {
   /** The number of the log that the entries belong to. */
   readonly sublog: number;
+  /** Set if the damage is in a checkpoint of this log. Then `from` and `to` count its pieces, not entries. */
+  readonly inCheckpoint?: true;
   /** Index of the first damaged entry. */
   readonly from: number;
   /** Index of the last damaged entry. */
@@ -52,6 +54,19 @@ export interface SublogState {
   readonly batches: number;
   /** Size of these batches. */
   readonly bytes: number;
+  readonly value?: Uint8Array;
+}
+
+/** What `Journal.apply` does to one log: at most one of `batch` and the truncations, and `value`. */
+export interface Change {
+  readonly sublog: number;
+  /** One encoded batch, which gets its checksums here. */
+  readonly batch?: Uint8Array;
+  /** May lie inside a batch, which is then read with a lower count and its whole content. */
+  readonly truncateFrom?: number;
+  readonly truncateThrough?: IndexTerm;
+  /** At most 1 KiB. An empty one removes the value. */
+  readonly value?: Uint8Array | undefined;
 }
 
 /** Which data recovery kept and which it dropped when the journal was opened. */
@@ -148,7 +163,7 @@ export interface Cut extends CutPlace {
   readonly loses: {
     readonly bytes: number;
     readonly blocks: number;
-    readonly batches: readonly { readonly sublog: number; readonly from: number; readonly to: number }[];
+    readonly batches: readonly Omit<DamagedRange, 'segment' | 'offset'>[];
     /** True if the lost data includes a record of the scribe's term or vote. */
     readonly votes: boolean;
     /** Names of the journal files from which a repair would remove data. */
@@ -188,6 +203,8 @@ export interface InspectedLog {
   readonly tail: IndexTerm;
   /** The size of the entries that it holds. */
   readonly bytes: number;
+  /** Set if the log has a checkpoint, which stands for the entries up to `logStart`: its size. */
+  readonly checkpointBytes?: number;
 }
 
 /** A block of the journal, which was written to the disk in one piece. */

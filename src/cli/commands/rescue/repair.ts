@@ -30,7 +30,9 @@ function toPlace(given: string): CutPlace {
 
 function describeLoss({ loses }: Cut): string {
   if (loses.segments.length === 0) return 'what is missing: no file here has any of it';
-  const batches = loses.batches.map(({ sublog, from, to }) => `entries ${from} to ${to} of sublog ${sublog}`);
+  const batches = loses.batches.map(({ sublog, from, to, inCheckpoint }) =>
+    inCheckpoint ? `a checkpoint of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
+  );
   const found = [...batches, ...(loses.votes ? ['a term or vote'] : [])];
   const read = found.length === 0 ? 'nothing of it can be read' : `of it can be read: ${found.join(', ')}`;
   return `${loses.bytes} bytes in ${loses.segments.join(', ')}; ${read}`;

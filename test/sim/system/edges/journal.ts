@@ -81,7 +81,7 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements NativeJournal {
+class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;
