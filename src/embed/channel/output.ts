@@ -50,14 +50,21 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
 export function writeOutput(output: Output, unread: Int32Array, log: Logger): void {
   Atomics.sub(unread, 0, sizeOf(output));
   if (output.kind === 'log') log[output.level](output.fields, output.message);
-  else process[output.stream].write(output.bytes);
+  else print(process[output.stream], output.bytes);
 }
 
-/** For a node without a logger. Unlike `process.stderr`, the console does not throw when its pipe is closed. */
+const ignore = (): void => {};
+
+/** A pipe whose reader has gone must not end the process. The stream emits its error right after this callback. */
+function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
+  stream.write(text, (error) => error && stream.off('error', ignore).once('error', ignore));
+}
+
+/** For a node without a logger. */
 export function stderrLogger(name = 'node'): Logger {
   const at = (level: string) => (fields: object, message: string) => {
     const details = inspect(fields, { breakLength: Number.POSITIVE_INFINITY });
-    console.error(`scriptorium ${name} ${level}: ${message}${details === '{}' ? '' : ` ${details}`}`);
+    print(process.stderr, `scriptorium ${name} ${level}: ${message}${details === '{}' ? '' : ` ${details}`}\n`);
   };
   return { ...silentLogger, warn: at('warning'), error: at('error') };
 }

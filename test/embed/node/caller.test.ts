@@ -1,5 +1,6 @@
 /** The application's end of the calls, with the test in the place of the node's thread. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
@@ -88,4 +89,11 @@ test('an error keeps its class, fields and causes, whatever is in them', () => {
   const copy = unpackError(structuredClone(packError(error)));
   assert.ok(copy instanceof ScriptoriumError);
   assert.deepEqual([{ ...copy }, copy.message, (copy.cause as typeof cause).code], [{ ...error }, 'outer', 7]);
+});
+
+test('warnings that nobody reads any more do not end the process', () => {
+  const code = `import('${new URL('../../../src/embed/channel/output.js', import.meta.url)}').then(({ stderrLogger }) => {
+    for (const millis of [1, 20, 40]) setTimeout(() => stderrLogger().warn({}, '.'.repeat(2 ** 17)), millis);
+  })`;
+  execFileSync('bash', ['-o', 'pipefail', '-c', '"$0" -e "$1" 2>&1 | true', process.execPath, code]);
 });
