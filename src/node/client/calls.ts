@@ -1,5 +1,6 @@
 /** Client calls that wait for an answer. One timer checks all deadlines: a timer per call would cost too much. */
 
+import { onAbort } from '../../base/abort.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { OptionsCheck } from '../../base/options.ts';
@@ -82,8 +83,7 @@ export class Call<T> {
   readonly #convert: (answer: T) => unknown;
   readonly #resolve = resolveNewest;
   readonly #reject = rejectNewest;
-  #signal: AbortSignal | undefined;
-  #abort: (() => void) | undefined;
+  #ignoreSignal: (() => void) | undefined;
   #settled = false;
   #refusal: ScriptoriumError | null = null;
   #awaited: Call<never> | null = null;
@@ -103,11 +103,7 @@ export class Call<T> {
     this.evenIfFull = evenIfFull;
     this.beganAt = systemClock.now();
     this.deadlineAt = this.beganAt + deadlineMillis;
-    this.#signal = signal;
-    if (this.#signal === undefined) return;
-    const abort = (): void => this.giveUp('aborted', 'ABORTED');
-    this.#signal.addEventListener('abort', abort);
-    this.#abort = abort;
+    if (signal !== undefined) this.#ignoreSignal = onAbort(signal, () => this.giveUp('aborted', 'ABORTED'));
   }
 
   get settled(): boolean {
@@ -115,7 +111,7 @@ export class Call<T> {
   }
 
   get mayAbort(): boolean {
-    return this.#signal !== undefined;
+    return this.#ignoreSignal !== undefined;
   }
 
   /** Calls `callback` when the call ends, however it does. */
@@ -239,7 +235,7 @@ export class Call<T> {
     this.#calls.delete(this);
     this.#session?.end(this.#sequence);
     this.#ended?.();
-    if (this.#abort !== undefined) this.#signal?.removeEventListener('abort', this.#abort);
+    this.#ignoreSignal?.();
     return true;
   }
 }

@@ -179,6 +179,16 @@ test('after a body parser, the bytes are stored as they were sent, or not at all
   assert.match(await (await open().fetch(used)).text(), /mount the streams before/);
 });
 
+test('readers of many streams cause no warning of too many listeners', async (context) => {
+  const warned = context.mock.method(process, 'emitWarning');
+  const names = Array.from({ length: 12 }, (_, number) => `quiet/${number}`);
+  await Promise.all(names.map((name) => send('PUT', name, '')));
+  const readers = await Promise.all(names.map((name) => ask(open(), `/v1/stream/${name}?offset=now&live=sse`)));
+  for (const { body } of readers) await body!.cancel();
+  await untilIdle();
+  assert.equal(warned.mock.callCount(), 0);
+});
+
 test('a stop ends live reads in good order, and answers an append in flight', { timeout: 60_000 }, async (context) => {
   const bases = await Promise.all(Object.values(SERVERS).map((mount) => listen(context, mount(open))));
   const read = (live: string) =>
