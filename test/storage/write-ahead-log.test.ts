@@ -21,7 +21,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 import { contentOf, LogScript } from './log-script.ts';
-import { formattedDirectory, SEGMENT_BYTES } from './temporary.ts';
+import { formattedDirectory, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 const FIRST_SEGMENT = 'segment-0000000000000001.log';
@@ -240,6 +240,10 @@ test('a checkpoint that fails changes nothing, and none leaves a gap before the 
     ),
     { code: 'CLOSED' },
   );
+  await (await open(directory)).close();
+  const { journal } = await TestJournal.open(directory);
+  await journal.close();
+  assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished checkpoint keeps its space');
   await using again = await open(directory);
   assert.deepEqual([await checkpointOf(again), await joined(again.read())], ['old', 'bX']);
   // As a Raft follower installs a snapshot.
