@@ -53,7 +53,7 @@ test('the tutorial does what it says with the installed package', async () => {
 test('three copies of the counter lose nothing by kills, a lost disk and a rolling restart', async (context) => {
   const installed = join(folder, 'node_modules/scriptorium');
   assert.ok(readFileSync(join(installed, 'examples/counter.ts'), 'utf8').trimEnd().split('\n').length <= 15);
-  cpSync(join(installed, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
+  cpSync(join(ROOT, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
   // A bundler must not miss the optional peers, which only an installed package lacks.
   await build({
     entryPoints: [join(folder, 'counter.mjs')],
@@ -88,6 +88,7 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   for (const copy of copies) copy.start();
   for (const copy of copies) await add(copy);
   await restartEach('SIGKILL');
+  await restartEach('SIGTERM');
 
   // The third misses a write. Of the two that have it, one loses its disk while the other is down.
   await third.end('SIGKILL');
@@ -97,6 +98,4 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   for (const { status } of await Promise.all([first.start().ask(), third.start().ask()])) assert.equal(status, 503);
   second.start();
   for (const copy of copies) await add(copy);
-
-  await restartEach('SIGTERM');
 });

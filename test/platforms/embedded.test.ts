@@ -13,11 +13,11 @@ import { writeTree } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 
 /** It answers with its label, the result of its very first call, a refusal, and the hash of the code that runs. */
-const sourceOf = ([http, own]: readonly number[], label: string, factor: number): string => `
+const sourceOf = ([http, own]: readonly number[], label: string, factor: number, schemas = 'valibot'): string => `
   import { createServer } from 'node:http';
   import { startNode } from 'scriptorium';
   import { defineMachine, isRefusal, Refusal } from 'scriptorium/machine';
-  import * as z from 'zod';
+  import * as z from '${schemas}';
   console.log('${label} starts');
   const machine = defineMachine({
     name: 'counter',
@@ -30,17 +30,19 @@ const sourceOf = ([http, own]: readonly number[], label: string, factor: number)
     }),
   });
   startNode({ directory: 'data', address: '127.0.0.1:${own}', machine }).then(async (node) => {
-    const count = await node.commands.add(z.coerce.number().parse('1'), { deadlineMillis: 60_000 });
+    const count = await node.commands.add(z.parse(z.literal(1), 1), { deadlineMillis: 60_000 });
     const refused = await node.commands.add(-1).catch((error) => isRefusal(error) && error.code);
     const { code } = (await node.status()).worker;
     createServer((_, response) => response.end(['${label}', count, refused, code].join(' '))).listen(${http});
   });`;
 
+const LIBRARIES = ['node_modules/zod', 'node_modules/valibot'];
+
 function project(source: string): string {
   const folder = writeTree({ 'app.mjs': source });
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(ROOT, join(folder, 'node_modules/scriptorium'));
-  symlinkSync(join(ROOT, 'node_modules/zod'), join(folder, 'node_modules/zod'));
+  for (const name of LIBRARIES) symlinkSync(join(ROOT, name), join(folder, name));
   return folder;
 }
 
@@ -49,7 +51,7 @@ async function bundle(folder: string, format: 'cjs' | 'esm', minify = false, ext
   const outfile = join(folder, format === 'cjs' ? 'out/bundle.cjs' : 'out/bundle.mjs');
   const entryPoints = [join(folder, 'app.mjs')];
   await build({ entryPoints, outfile, format, minify, external, bundle: true, platform: 'node', logLevel: 'error' });
-  for (const name of ['app.mjs', 'node_modules/zod']) rmSync(join(folder, name));
+  for (const name of ['app.mjs', ...LIBRARIES]) rmSync(join(folder, name));
   return outfile;
 }
 
@@ -76,7 +78,7 @@ const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
 for (const { format, minify, external } of budget([BUILDS[0]!, BUILDS.at(-1)!], BUILDS))
   test(`a bundle runs a node: ${JSON.stringify({ format, minify, external })}`, async (context) => {
     const ports = await freePorts(2);
-    const folder = project(sourceOf(ports, 'bundle', 1));
+    const folder = project(sourceOf(ports, 'bundle', 1, external.length > 0 ? 'zod' : budget('valibot', 'zod')));
     const command = [process.execPath, await bundle(folder, format, minify, external)];
     const application = new Application(context, folder, ports[0]!, command).start();
     assert.match(await application.answer(), /^bundle 1 NEGATIVE /);
