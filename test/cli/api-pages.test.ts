@@ -23,6 +23,7 @@ import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scrip
 import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
 declare const socket: import('node:net').Socket, engine: Engine, batcher: Batcher<string[]>;
 declare const client: Client, worker: WorkerNode, cluster: ClusterFile, admin: AdminServer;
+declare const node: import('scriptorium').EmbeddedNode, server: import('node:http').Server;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
@@ -30,19 +31,19 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 /** And those of typed state machines, in which `cluster` is one for a test. */
 const GIVEN_TYPED = `
 import { after } from 'node:test';
-import { Client } from 'scriptorium';
+import { Client, type EmbeddedNode, startNode } from 'scriptorium';
 import { defineMachine, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
-declare const client: Client;
+declare const client: Client, node: EmbeddedNode<typeof seats>, exportOrders: (options: object) => Promise<void>;
 declare const registry: import('scriptorium').MetricsRegistry, isOperator: () => boolean;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 
 function docstringExamples(ofTyped: boolean): string {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
-    (it) => it.endsWith('.ts') && /^apps\/(typed|testing)\b/.test(it) === ofTyped,
+    (it) => it.endsWith('.ts') && /^(apps\/(typed|testing)|embed)\b/.test(it) === ofTyped,
   );
   const examples = files
     .flatMap((file) => [...readFileSync(join(ROOT, 'src', file), 'utf8').matchAll(/\* @example(.*?)\*(?: @|\/)/gs)])
