@@ -11,6 +11,7 @@ import { ROOT } from './steps.mjs';
 /** For each npm script: name, file under dist/, and what it does. */
 const PROGRAMS = {
   bench: [
+    ['readme', 'bench/readme.js', 'the table of README.md'],
     ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
     ['archive', 'bench/archive.js', 'what an archive costs of the throughput'],
