@@ -33,7 +33,7 @@ function pack(directory: string): string {
 function makePath(directory: string): string {
   mkdirSync(directory, { recursive: true });
   symlinkSync(process.execPath, join(directory, 'node'));
-  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'sleep', 'tail'])
+  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'rm', 'sleep', 'tail'])
     symlinkSync(outputOf('which', name), join(directory, name));
   return directory;
 }

@@ -65,6 +65,7 @@ const MEBIBYTE = 1024 * 1024;
 const QUORUM = 2;
 const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEBIBYTE), `pack ${id} `);
 
+/** The power fails at any moment while packs are written, and then they fill the disks. */
 async function packs(world: World): Promise<void> {
   const { cluster, witness, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
@@ -126,6 +127,7 @@ async function packs(world: World): Promise<void> {
   await witness.judge();
 }
 
+/** Crashes, pauses, cut links and power failures, also during snapshots. */
 async function crashes(world: World): Promise<void> {
   const stage = await begin(world);
   while (stage.witness.told.length < 2 * ROUND && world.schedule.now < 60_000) {
