@@ -1,4 +1,4 @@
-/** One copy of the service. It embeds a worker, and serves HTTP at PORT. Any copy answers any request. */
+/** One copy of the service. It embeds a node, and serves HTTP at PORT. Any copy answers any request. */
 import { serve } from '@hono/node-server';
 import { type Context, Hono } from 'hono';
 import { type SSEStreamingApi, streamSSE } from 'hono/streaming';
