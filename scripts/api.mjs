@@ -15,6 +15,8 @@ register('./typescript-6.mjs', import.meta.url);
 const { Application, ReflectionKind: Kind, TypeScript: ts } = await import('typedoc');
 
 const CALL_TAGS = ['@example', '@throws'];
+/** Also those that are exported only as types, which TypeDoc calls interfaces. */
+const classes = new Set();
 
 const commentsOf = (item) =>
   [item, item.getSignature, ...(item.signatures ?? item.type?.declaration?.signatures ?? [])].flatMap(
@@ -34,9 +36,9 @@ function* faultsOf(item) {
   if (isOptions && !item.kindOf(Kind.Interface)) yield `${item.name} must be an interface`;
   yield* lacking(item, item.kindOf(Kind.Function) ? CALL_TAGS : []);
   // One example may stand for a whole class of small methods.
-  const needsExamples = item.kindOf(Kind.Class) && lacking(item, CALL_TAGS).length > 0;
+  const needsExamples = classes.has(item) && lacking(item, CALL_TAGS).length > 0;
   for (const member of item.children ?? []) {
-    if (member.flags.isInherited || member.name === '[asyncDispose]') continue;
+    if (member.name === '[asyncDispose]') continue;
     if (member.kindOf(Kind.Constructor) && !needsExamples) continue;
     const isCall = member.kindOf([Kind.Method, Kind.Constructor]);
     if (isOptions && member.flags.isOptional) yield* lacking(member, ['@defaultValue']);
@@ -57,13 +59,17 @@ const app = await Application.bootstrap(
     logLevel: 'Warn',
     disableSources: true,
     excludeExternals: true,
+    jsDocCompatibility: { defaultTag: false }, // defaults are prose
     useFirstParagraphOfCommentAsSummary: true,
     groupOrder: ['Functions', 'Classes', 'Variables', 'Constructors', 'Methods', '*'],
     sort: ['static-first', 'required-first', 'alphabetical'],
-    navigation: { includeGroups: true, includeFolders: false },
+    navigation: { includeFolders: false },
   },
   [],
 );
+app.converter.on('createDeclaration', (context, item) => {
+  if (context.getSymbolFromReflection(item)?.flags & ts.SymbolFlags.Class) classes.add(item);
+});
 // A class that declares no public constructor would be shown with an empty one, or with that of `Error`.
 app.converter.on('createSignature', (context, signature, declaration) => {
   if (signature.kindOf(Kind.ConstructorSignature) && declaration?.kind !== ts.SyntaxKind.Constructor)

@@ -1,5 +1,5 @@
 /**
- * Clients, workers and scribes of a cluster.
+ * {@link startNode} makes your program an {@link EmbeddedNode} of a cluster, and a {@link Client} calls one from outside.
  * @packageDocumentation
  */
 
