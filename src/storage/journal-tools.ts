@@ -2,7 +2,7 @@
 
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
-import type { ScriptoriumError } from '../base/errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import { asUserSees, checkpointSublog, isHidden, storedCheckpoint } from './checkpoints.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
@@ -13,6 +13,7 @@ import type {
   JournalIdentity,
   RecoveryReport,
 } from './journal-types.ts';
+import { DURABLE_LOG_OWNER } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
 
@@ -97,12 +98,23 @@ export function planRepair(directory: string): Promise<RepairPlan> {
 
 /**
  * Restores damaged segment headers. If `cut` is not null, also removes the log data after it, which may include
- * acknowledged entries and votes: see `loses` in the plan first. The removed data is kept in files named
+ * acknowledged entries: see `loses` in the plan first. The removed data is kept in files named
  * `….log.corrupt`.
  * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
- * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR.
+ * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a scribe.
  */
-export function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+export async function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+  const owner = cut === null ? undefined : (await inspectDirectory(directory, 1)).identity?.scribeId;
+  if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairAnyDirectory(directory, cut);
+  throw new ScriptoriumError(
+    'WRONG_IDENTITY',
+    `${directory} is of scribe ${owner}, which would vote without what it has acknowledged; nothing was cut. Give it an ` +
+      'empty directory, or if this is the only copy, use `scriptorium repair`',
+  );
+}
+
+/** Also cuts the log of a scribe. That is for an operator to decide, who has seen the plan. */
+export function repairAnyDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
   return promising(() => afterLateWrites(() => addon().repair(directory, cut)));
 }
 

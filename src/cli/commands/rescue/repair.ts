@@ -4,7 +4,7 @@ import {
   type CutPlace,
   planRepair,
   type RepairPlan,
-  repairDirectory,
+  repairAnyDirectory,
 } from '../../../storage/journal-tools.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
@@ -81,7 +81,7 @@ export const repair = defineCommand({
       else printPlan(plan);
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
-    const repaired = await repairDirectory(dir, place);
+    const repaired = await repairAnyDirectory(dir, place);
     const after = await planRepair(dir);
     if (asJson) printJson({ ...told(after), repaired });
     else {
