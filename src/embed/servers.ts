@@ -25,8 +25,8 @@ const NAMES: OptionNames = {
   startEmptyBeside: 'startEmptyBeside',
 };
 
-const arrayOf = (expected: string, each: Rule, least = 0): Rule =>
-  rule(expected, (value) => Array.isArray(value) && value.length >= least && value.every(each.accepts));
+const arrayOf = (expected: string, each: Rule, min = 0): Rule =>
+  rule(expected, (value) => Array.isArray(value) && value.length >= min && value.every(each.accepts));
 
 const checkSettings = optionsCheck<NodeSettings>({
   directory: TEXT,

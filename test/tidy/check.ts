@@ -73,12 +73,11 @@ const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, pa
 
 /** Why the file `from` may not import the file `to`; null if it may. */
 function ruleAgainst(from: string, to: string): string | null {
-  if (from.startsWith('apps/') && ENTRY_POINTS.includes(to)) return null;
   if (from === RIG.file && RIG.imports.includes(to)) return null;
+  if (from.startsWith('apps/') && !to.startsWith('apps/'))
+    return ENTRY_POINTS.includes(to) ? null : 'an application imports only entry points and other applications';
   if (LAYERS.indexOf(layerOf(to)) > LAYERS.indexOf(layerOf(from)))
     return `${layerOf(from)} may not import ${layerOf(to)}`;
-  if (from.startsWith('apps/') && !to.startsWith('apps/'))
-    return 'an application imports only entry points and other applications';
   if (from === 'service.ts' && !KERNEL.includes(layerOf(to))) return 'the seam offers only the kernel';
   if (from.startsWith('core/') && !to.startsWith('core/') && to !== 'base/errors.ts')
     return 'the core imports only the table of errors';

@@ -141,7 +141,7 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ],
   ['a folder that is no layer', { 'misc/a.ts': '' }, /misc is no layer/],
   ['the kernel importing an application', { 'node/a.ts': "import '../apps/kv/b.ts';\n" }, /node may not import apps/],
-  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import apps/],
+  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import embed/],
   ['an application importing the kernel', { 'apps/kv/a.ts': "import '../../base/b.ts';\n" }, /only entry points/],
   ['an application importing a private file', { 'apps/kv/a.ts': "import '../../private.ts';\n" }, /only entry points/],
   ['an application in the seam', { 'service.ts': "export * from './apps/kv/a.ts';\n" }, /only the kernel/],

@@ -55,10 +55,11 @@ async function ruleOutCopies(peering: Peering, seat: Seat, { clusterId, scribeId
   /** Returns who is silent, in words. */
   async function check(peers: readonly Peer[]): Promise<string> {
     const answers = await peering.ask(peers);
-    const twin = answers.find(
+    const duplicate = answers.find(
       (one) => one.kind === 'formatted' && one.clusterId === clusterId && one.scribeId === scribeId,
     );
-    if (twin !== undefined) throw notOwn(peering, seat, `holds scribe ${scribeId}, which also runs at ${twin.address}`);
+    if (duplicate !== undefined)
+      throw notOwn(peering, seat, `holds scribe ${scribeId}, which also runs at ${duplicate.address}`);
     return answers
       .filter(({ kind }) => kind === 'silent')
       .map(describe)
