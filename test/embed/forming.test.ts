@@ -17,6 +17,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 
 const LONG = { deadlineMillis: 60_000 };
+const BOTH = ['scribe', 'worker'] as const;
 const secret = 's'.repeat(32);
 
 function machineOf(version: number) {
@@ -150,19 +151,19 @@ test('a cluster of one serves while its new peers are absent, and reports them',
 
 test('a node that has lost its disk does not vote as its former self', async (context) => {
   const { of } = await threeAt(context, '127.0.0.1');
-  const start = async (n: number) => {
-    const node = await startNode({ ...of(n), logger: silentLogger, ...(n === 1 && { roles: ['scribe'] }) });
+  const start = async (n: number, roles: NodeSettings['roles'] = ['scribe']) => {
+    const node = await startNode({ ...of(n), logger: silentLogger, roles });
     context.after(() => node.stop());
     return node;
   };
-  const [a, b, c] = await Promise.all([start(0), start(1), start(2)]);
-  await write(c, 'a');
+  const [a, b, c] = await Promise.all([start(0, BOTH), start(1), start(2)]);
+  await write(a, 'a');
   await c.stop();
   await write(a, 'b');
   await a.stop();
   await b.stop();
   rmSync(of(1).directory, { recursive: true });
-  const [blank, behind] = await Promise.all([start(1), start(2)]);
+  const [blank, behind] = await Promise.all([start(1), start(2, BOTH)]);
   await until('the blank scribe runs', async () => (await blank.status()).scribe?.state === 'not-member' || undefined);
   await assert.rejects(read(behind, { deadlineMillis: 1500 }), { outcome: 'not-executed' });
   await start(0);

@@ -8,8 +8,8 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { Index, ScribeMember } from '../../core/types.ts';
-import type { PortOptions } from '../../net/port.ts';
 import type { Security } from '../../net/security.ts';
+import type { PortShare } from '../../net/shared-port.ts';
 import { recoverLog } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
@@ -35,7 +35,7 @@ export interface Volume {
 /** A directory, and where its scribe is to run. */
 export interface Seat extends Volume {
   readonly own: Peer;
-  readonly listen: Pick<PortOptions, 'host' | 'port' | 'share'>;
+  readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare };
 }
 
 export interface Formatted extends JournalIdentity {
