@@ -5,6 +5,7 @@ import { ROOT } from './steps.mjs';
 
 const COMPILED = join(ROOT, 'dist', 'src');
 const CLI = join(COMPILED, 'cli');
+const COMMANDS = join(CLI, 'commands', 'index.js');
 /** Written last, so that its time says when a whole run has ended. */
 const LICENSES = join(COMPILED, 'THIRD-PARTY-LICENSES.txt');
 
@@ -43,21 +44,20 @@ const onlyStatus = {
     on.onResolve({ filter: /\/base\/libraries\// }, ({ path }) => ({
       path: join(ROOT, 'src/base/libraries', `${basename(path, '.js')}.ts`),
     }));
-    on.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
-      kind === 'dynamic-import' ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true } : null,
+    on.onResolve({ filter: /^\./ }, ({ kind, importer, path, resolveDir }) =>
+      kind === 'dynamic-import' && importer === COMMANDS && !/\/(status|check)\.js$/.test(path)
+        ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true }
+        : null,
     );
     on.onLoad({ filter: /\/dist\/src\/.*\.js$/ }, ({ path }) => {
       // Each module keeps its own address, from which it finds the addon or package.json.
       const url = `new URL(\`${relative(CLI, path)}\`, bundleUrl).href`;
-      const text = readFileSync(path, 'utf8').replaceAll('import.meta.url', url);
-      // What is imported late would be wrapped in functions, and so be parsed twice.
-      const [late, name] = /await import\((.\.\/watch\/status\.js.)\)/.exec(text) ?? [];
-      return { contents: late === undefined ? text : `import * as early from ${name};${text.replace(late, 'early')}` };
+      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) };
     });
   },
 };
 
-/** The command line with only `status`, for src/cli/main.ts. CommonJS loads faster than a module does. */
+/** The command line with only `status` and `check`, for src/cli/main.ts. CommonJS loads faster than a module does. */
 const STATUS_PROGRAM = {
   entryPoints: [join(CLI, 'command-line.js')],
   outfile: join(CLI, 'status.cjs'),

@@ -4,8 +4,8 @@ const { join } = require('node:path');
 
 const PROGRAM = join(__dirname, '../../dist/src/cli/main.js');
 
-// It comes as one file anyway, which the tests must run.
-const isBundled = process.argv[2] === 'status';
+// These come as one file anyway, which the tests must run.
+const isBundled = ['status', 'check'].includes(process.argv[2]);
 
 const { runMain } = Module;
 Module.runMain = (entry = process.argv[1]) =>

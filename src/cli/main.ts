@@ -13,9 +13,10 @@ function remedyFor(error: unknown): string | null {
 }
 
 try {
-  // Scripts run `status` again and again, so the build makes one file of all that it needs.
-  const { runCommandLine }: typeof import('./command-line.ts') =
-    process.argv[2] === 'status' ? createRequire(import.meta.url)('./status.cjs') : await import('./command-line.ts');
+  // Scripts and monitors run these two again and again, so the build makes one file of all that they need.
+  const { runCommandLine }: typeof import('./command-line.ts') = ['status', 'check'].includes(process.argv[2] ?? '')
+    ? createRequire(import.meta.url)('./status.cjs')
+    : await import('./command-line.ts');
   process.exitCode = await runCommandLine(process.argv.slice(2), process.env);
 } catch (error) {
   const remedy = remedyFor(error);

@@ -4,15 +4,20 @@
  */
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { execFileSync, spawn } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { test } from 'node:test';
+import { before, describe, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { freePorts, reservePortBlock } from '../../src/net/free-ports.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { walkThrough } from '../cli/document-programs.ts';
 import { Application } from '../harness/application.ts';
 import { ROOT } from '../harness/root.ts';
+import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const outputOf = (program: string, ...args: readonly string[]): string =>
@@ -41,9 +46,9 @@ function makePath(directory: string): string {
 const scratch = temporaryDirectory();
 /** The tutorial installs the package here. */
 const folder = join(scratch, 'empty');
+const tarball = resolve(process.env.TARBALL ?? pack(scratch));
 
 test('the tutorial does what it says with the installed package', async () => {
-  const tarball = resolve(process.env.TARBALL ?? pack(scratch));
   const env = { ...process.env, PATH: makePath(join(scratch, 'bin')) };
   mkdirSync(folder);
   const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
@@ -98,4 +103,66 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   for (const { status } of await Promise.all([first.start().ask(), third.start().ask()])) assert.equal(status, 503);
   second.start();
   for (const copy of copies) await add(copy);
+});
+
+describe('the package alone', () => {
+  const alone = join(scratch, 'alone');
+  const modules = join(alone, 'node_modules');
+  const program = join(modules, '.bin', 'scriptorium');
+  const REMEDY = /npm install @aws-sdk\/client-s3/;
+
+  before(
+    () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
+  );
+
+  test("is at most 20 packages and, with one system's binary, 25 MiB", (context) => {
+    const prebuilds = join(modules, 'scriptorium', 'prebuilds');
+    for (const name of readdirSync(prebuilds))
+      if (name !== `linux-${process.arch}-glibc.node`) rmSync(join(prebuilds, name));
+    const packages = outputOf('npm', 'ls', '--prefix', alone, '--all', '--parseable').split('\n').slice(1);
+    const kibibytes = Number.parseInt(outputOf('du', '-sk', modules), 10);
+    context.diagnostic(`${packages.length} packages, ${kibibytes} KiB`);
+    assert.ok(packages.length > 1 && packages.length <= 20, packages.join('\n'));
+    assert.ok(kibibytes <= 25 * 1024, `${kibibytes} KiB`);
+  });
+
+  test('has every declaration that its entry points need', async () => {
+    const entries = ['', '/journal', '/machine', '/logs', '/service', '/hosting', '/testing'];
+    writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
+    const compilerOptions = {
+      module: 'nodenext',
+      noEmit: true,
+      types: ['node'],
+      typeRoots: [join(ROOT, 'node_modules/@types')],
+    };
+    writeFileSync(join(alone, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    const { stdout } = await runCommand(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', alone, '--listFiles');
+    assert.match(stdout, /start-node\.d\.ts/);
+    assert.doesNotMatch(stdout, /error TS\d+(?!.*'(uWebSockets\.js|fast-check)')/);
+  });
+
+  test('refuses a bucket with the remedy, and `check` names a worker that cannot use the one in the log', async (context) => {
+    const archive = ['--archive', 's3://bucket'];
+    useEndpoint('http://127.0.0.1:1');
+    await Cluster.with({ scribes: 1, workers: 1, workerFlags: archive }, async ({ clusterFile }) => {
+      const cluster = ['--cluster', clusterFile];
+      const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
+      const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
+      for (const args of [[...worker, ...archive], fleet]) {
+        const { code, stderr } = await runCommand(program, ...args);
+        assert.match(stderr, REMEDY);
+        assert.equal(code, 2);
+      }
+      const started = spawn(program, worker, { stdio: 'ignore' });
+      context.after(() => started.kill('SIGKILL'));
+      const finding = await until('the finding', async () => {
+        await pause(1000); // each question takes a process
+        return /unreachable-archive: worker light.*/.exec((await runCommand(program, 'check', ...cluster)).stdout)?.[0];
+      });
+      assert.match(finding, REMEDY);
+      const { stdout } = await runCommand(program, 'status', ...cluster);
+      assert.match(stdout, /^links of .*light/m);
+      assert.doesNotMatch(stdout, /uWebSockets/);
+    });
+  });
 });

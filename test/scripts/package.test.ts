@@ -65,6 +65,13 @@ describe('the npm package', () => {
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
   });
 
+  test('has the licenses of the libraries that are built in, and of those that they import', () => {
+    const path = 'dist/src/THIRD-PARTY-LICENSES.txt';
+    assert.ok(files.has(path));
+    for (const name of ['pino', 'sonic-boom', 'asn1js', 'uplot'])
+      assert.match(read(path), new RegExp(`^===== ${name} \\d[^=]*Copyright`, 'm'));
+  });
+
   test('has every source that the addon is compiled from', () => {
     const named = [...read('binding.gyp').matchAll(/'(native\/[^']+\.cc)'/g)].map(([, path]) => path!);
     const sources = filesFrom(named, [/^#include "([^"]+)"/gm], 'native');

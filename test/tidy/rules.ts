@@ -155,6 +155,7 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback|zer
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
+  { file: 'net/tls/issue.ts', word: 'len', because: "X.509's own name for a field" },
   { file: 'ops/web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
   {
     file: 'apps/logs/',

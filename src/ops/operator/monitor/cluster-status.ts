@@ -207,6 +207,7 @@ function summarize({
   const others = [...answers].filter(([address]) => !addresses.includes(address));
   const workers = others
     .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
+    // Not `localeCompare`: loading a locale would be a tenth of the work of `status`.
     .toSorted((one, other) => Number(one.workerId > other.workerId) - Number(one.workerId < other.workerId));
   const reports = scribes.filter(answered);
   const leader = leaderAmong(workers);
