@@ -61,7 +61,9 @@ export const SERVER_RULES: Rules<ServerOptions> = {
 };
 
 /** Where others reach a server. */
-export function advertisedBy(options: Pick<ServerOptions, 'host' | 'advertise' | 'share'> & { port: number }): string {
+export function advertisedBy(
+  options: Pick<ServerOptions, 'host' | 'advertise'> & { port: number; share?: PortShare | undefined },
+): string {
   const address = options.advertise ?? addressOf(options.host, options.port);
   return options.share?.role === 'worker' ? workerAt(address) : address;
 }

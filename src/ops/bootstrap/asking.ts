@@ -9,6 +9,7 @@ import { splitAddress } from '../../net/address.ts';
 import { lookup } from '../../net/name-lookup.ts';
 import { openPort, type Port, type PortOptions } from '../../net/port.ts';
 import type { Security } from '../../net/security.ts';
+import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
 import { explainTls } from '../../net/tls/explain.ts';
 import { HEX_128 } from '../../wire/fields.ts';
@@ -27,7 +28,7 @@ const MAX_CONNECTIONS = 128;
 export type Heard = Answer & { readonly localHost?: string | undefined };
 
 export const answerPeers = (
-  at: Pick<PortOptions, 'host' | 'port' | 'share' | 'security' | 'log' | 'refused'>,
+  at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
   answer: () => Answer,
 ): Promise<Port> =>
   openPort({

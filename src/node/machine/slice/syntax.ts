@@ -1,15 +1,16 @@
 /** The syntax tree of a flat module, with the parent of each node and the binding that each name refers to. */
-import { parse } from 'acorn';
-import { analyze, type Scope } from 'eslint-scope';
-import type {
-  CallExpression,
-  Function as FunctionNode,
-  Identifier,
-  MemberExpression,
-  Node,
-  Program,
-  SimpleCallExpression,
-} from 'estree';
+import {
+  analyze,
+  type CallExpression,
+  type FunctionNode,
+  type Identifier,
+  type MemberExpression,
+  type Node,
+  type Program,
+  parse,
+  type Scope,
+  type SimpleCallExpression,
+} from '../../../base/libraries/acorn.ts';
 import type { FlatModule, Original } from './flatten.ts';
 
 export type { CallExpression, MemberExpression, Node, Scope };
