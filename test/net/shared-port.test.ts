@@ -1,4 +1,4 @@
-/** A scribe and a worker on one port: who gets which caller, and what a stranger can take. */
+/** A scribe and a worker on one port: who gets which caller, and what an unauthenticated one can take. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -66,8 +66,8 @@ test('the secret makes a client of this cluster only, and no operator', async (c
   await startWorker();
   await using client = await Client.connect({ workers, secret: SECRET, clusterId: access.clusterId });
   await assert.rejects(client.changeMembers({ kind: 'remove', scribeId: 's0' }), { code: 'FORBIDDEN' });
-  await using stranger = await Client.connect({ workers, secret: 'x'.repeat(32) });
-  await assert.rejects(stranger.status(), { code: 'BAD_CERTIFICATE', message: /not of this secret/ });
+  await using other = await Client.connect({ workers, secret: 'x'.repeat(32) });
+  await assert.rejects(other.status(), { code: 'BAD_CERTIFICATE', message: /not of this secret/ });
   await using astray = await Client.connect({ workers, secret: SECRET, clusterId: 'a'.repeat(32) });
   await assert.rejects(astray.status(), { code: 'WRONG_CLUSTER' });
   await assert.rejects(Client.connect({ workers, secret: 'short' }), { code: 'BAD_OPTION' });

@@ -26,7 +26,7 @@ export interface PastEvent {
   readonly term: number;
   /**
    * More about it, in words. For a `leader`: `elected` or `handed over`, if this server is the leader, else empty. For
-   * `lost`: `worker` or `scribe`.
+   * `lost` and `linked`: `worker` or `scribe`.
    */
   readonly detail: string;
 }
@@ -106,7 +106,8 @@ export class History {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
     if (name === LOG_READER) return; // comes and goes
     this.#names.set(key, { name, role: peer.role });
-    if (this.#lost.delete(name)) this.note('linked', { who: name });
+    // The scribe and the worker of a node have the same name.
+    if (this.#lost.delete(`${peer.role} ${name}`)) this.note('linked', { who: name, detail: peer.role });
   }
 
   linkDown(key: PeerKey): void {
@@ -114,7 +115,7 @@ export class History {
     this.#names.delete(key);
     if (name === undefined) return;
     if (this.#lost.size >= KEPT_EVENTS) this.#lost.clear();
-    this.#lost.add(name);
+    this.#lost.add(`${role} ${name}`);
     this.note('lost', { who: name, detail: role });
   }
 

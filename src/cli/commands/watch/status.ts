@@ -87,7 +87,7 @@ function describeLinks(status: ClusterStatus): string[] {
     const transport = describeTransport({ ...links, uwsUnavailableReason: null });
     ids.set(transport, [...(ids.get(transport) ?? []), id]);
   }
-  return [...ids].map(([transport, served]) => `links of ${served.join(', ')}: ${transport}`);
+  return [...ids].map(([transport, served]) => `links of ${[...new Set(served)].join(', ')}: ${transport}`);
 }
 
 /** Says in how many days the certificates of which servers end, by the clocks of these servers. The first to end comes first. */
@@ -100,7 +100,7 @@ function describeCertificates(status: ClusterStatus): string[] {
   }
   return [...ids]
     .toSorted(([one], [other]) => one - other)
-    .map(([days, holders]) => `certificates of ${holders.join(', ')}: ${daysLeft(days)}`);
+    .map(([days, holders]) => `certificates of ${[...new Set(holders)].join(', ')}: ${daysLeft(days)}`);
 }
 
 /** Names the servers whose settings `tune` has changed. */
