@@ -10,8 +10,8 @@ import type { Method, Outcome } from './application-client.ts';
 import { until } from './until.ts';
 
 const { http, secretFile, machine, ...settings } = JSON.parse(process.argv[2]!);
-const line = (level: string) => (fields: object, msg: string) =>
-  void writeSync(1, `${JSON.stringify({ level, time: new Date(), ...fields, msg })}\n`);
+const line = (level: string) => (fields: object, message: string) =>
+  void writeSync(1, `${JSON.stringify({ level, time: new Date(), ...fields, message })}\n`);
 
 process.once('disconnect', () => process.exit(1));
 const node = await startNode({

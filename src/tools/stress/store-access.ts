@@ -7,11 +7,13 @@ import { encodeCommand, encodeQuery } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { Client } from '../../node/client/client.ts';
+import type { LogService } from '../../node/client/log-service.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
-import type { Caller } from './target.ts';
 
 const KEYS_AT_ONCE = 1000;
+
+export type Caller = LogService & Pick<Client, 'close'>;
 
 /** How a call ended, with what was said about it. */
 export type Said =

@@ -1,8 +1,8 @@
 /** The cluster that a run writes to and judges: one of its own, or one that somebody else runs. */
 import type { Access } from '../../net/security.ts';
 import { Client } from '../../node/client/client.ts';
-import type { LogService } from '../../node/client/log-service.ts';
 import type { ServerPids } from './memory.ts';
+import type { Caller } from './store-access.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
 
 /** Counts by what they count, in words. They show that the run did what it claims to have tried. */
@@ -20,8 +20,6 @@ export interface Servers {
   /** If applications embed the servers: a way to call through them. */
   throughApplications?(): Caller;
 }
-
-export type Caller = LogService & Pick<Client, 'close'>;
 
 /** The caller with this number in a workload. Each second one calls through the applications, if there are any. */
 export const callerOf = async (servers: Omit<Servers, 'access'>, number: number): Promise<Caller> =>
