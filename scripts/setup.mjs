@@ -177,6 +177,7 @@ function deleteLeftovers() {
     const compiled = join(ROOT, 'dist', folder);
     if (!existsSync(compiled)) continue;
     for (const name of readdirSync(compiled, { recursive: true })) {
+      if (name.endsWith('.min.js')) continue; // a library's file, from bundle.mjs
       const source = name.replace(/\.(js|js\.map|d\.ts)$/, '.ts');
       if (source !== name && !existsSync(join(ROOT, folder, source))) rmSync(join(compiled, name));
     }
