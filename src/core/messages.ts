@@ -10,7 +10,6 @@ import type {
   WorkerIdentity,
 } from './types.ts';
 
-/** Identifies the server at the other end of a link, with its role. */
 export type PeerKey = `scribe:${string}` | `worker:${string}`;
 
 export const scribeKey = (storageUuid: StorageUuid): PeerKey => `scribe:${storageUuid}`;

@@ -2,8 +2,8 @@
 export const NAMED_LOGS = {
   name: 'named logs',
   version: 5,
-  // A bundle in CommonJS has no URL. There, `startNode` takes the module of the installed package.
+  // Made when asked for, because a client that is bundled to CommonJS has no URL.
   get module(): URL {
-    return new URL('state/machine.js', import.meta.url ?? 'file:///');
+    return new URL('state/machine.js', import.meta.url);
   },
 } as const;

@@ -20,7 +20,7 @@ interface LocalServer {
   readonly id: string;
   /** `host:port` for links and clients. */
   readonly address: string;
-  /** `host:port`, and perhaps a path, before /status. */
+  /** `host:port` of /status. */
   readonly admin: string;
   /** Where it listens behind a relay; without it, at its address. */
   readonly behind?: string;
@@ -74,7 +74,7 @@ export const scribeName = (position: number): string => String.fromCharCode('a'.
 export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 export class LocalCluster {
-  clusterId: string;
+  readonly clusterId: string;
   readonly directory: string;
   readonly clusterFile: string;
   readonly scribes: LocalScribe[];
@@ -174,7 +174,7 @@ export class LocalCluster {
     try {
       // A frozen process takes the connection and says nothing.
       const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
-      return ((await response.json()) as T | null) ?? undefined;
+      return (await response.json()) as T;
     } catch {
       return undefined;
     }

@@ -9,8 +9,7 @@ export type ResponseHeaders = Readonly<Record<string, string>>;
  * aborted, these calls do nothing.
  */
 export interface Exchange {
-  /** The scheme of the port. `mount`: an application's server has passed it on, so its URL is unknown, and it may be public. */
-  readonly via: 'http' | 'https' | 'mount';
+  readonly scheme: 'http' | 'https';
   /** In upper case. */
   readonly method: string;
   /** As it was sent: it begins with a slash, and is still percent-encoded. */

@@ -15,6 +15,7 @@ import type { BenchRun } from '../../../tools/bench/run.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, list } from '../../options/options.ts';
 import { formatCount, formatFigures, formatMicros, print } from '../../output.ts';
+import { BENCH } from './bench.ts';
 
 const conditions = list({
   placeholder: 'condition',
@@ -80,7 +81,7 @@ function diskRow({ before, after }: Comparison, steps: readonly Comparison['befo
 }
 
 export const benchCompare = defineCommand({
-  parent: 'bench',
+  parent: BENCH,
   name: 'compare',
   summary: 'compare two reports, and tell change from chance',
   examples: ["before.json after.json --fail-if 'p99>+10%'"],

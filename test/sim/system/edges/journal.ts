@@ -49,9 +49,7 @@ export const journalsOf = (owner: Process): object => ({
       damage: Listeners['damage'],
       space: Listeners['space'],
     ) {
-      const disk = owner.world.disks.get(directory);
-      if (disk === undefined) throw nativeError('NOT_FORMATTED', `${directory} is blank`);
-      super(owner, disk, { durable, damage, space });
+      super(owner, owner.world.disks.get(directory) as Disk, { durable, damage, space });
     }
   },
 });
@@ -81,7 +79,7 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
+class Journal implements NativeJournal {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;
