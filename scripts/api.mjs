@@ -1,108 +1,95 @@
 #!/usr/bin/env node
 /**
- * Checks the public API of the compiled package: API Extractor's report of each entry point must be the one in
- * docs/reference/api, every type in a signature must be exported by an entry point, and docstrings must have their tags.
+ * Reads the public API of the compiled package with TypeDoc. Fails if an export or one of its members has no docstring, a docstring
+ * lacks a tag or has a broken link, or a signature names a type that no entry point exports.
  *
- *   node scripts/api.mjs [--update]      --update rewrites the reports, after a deliberate change
+ *   node scripts/api.mjs [DIRECTORY]      also writes the reference there, as web pages
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
-import { CompilerState, Extractor, ExtractorConfig } from '@microsoft/api-extractor';
+import { readFileSync } from 'node:fs';
+import { register } from 'node:module';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { ROOT } from './steps.mjs';
 
-const isUpdate = process.argv.includes('--update');
-const scratch = mkdtempSync(join(tmpdir(), 'scriptorium-api-'));
-const packageJsonFullPath = join(ROOT, 'package.json');
-const entryPoints = Object.entries(JSON.parse(readFileSync(packageJsonFullPath, 'utf8')).exports)
-  .filter(([, { types }]) => types !== undefined)
-  .map(([path, { types }]) => ({ name: basename(join('scriptorium', path)), file: join(ROOT, types) }));
-const files = entryPoints.map(({ file }) => file);
+register('./typescript-6.mjs', import.meta.url);
+const { Application, ReflectionKind: Kind, TypeScript: ts } = await import('typedoc');
 
-const configure = ({ name, file }) =>
-  ExtractorConfig.prepare({
-    packageJsonFullPath,
-    configObject: {
-      projectFolder: ROOT,
-      mainEntryPointFilePath: file,
-      newlineKind: 'lf',
-      compiler: {
-        overrideTsconfig: {
-          files,
-          compilerOptions: { target: 'es2023', module: 'nodenext', types: ['node'], skipLibCheck: true },
-        },
-      },
-      apiReport: {
-        enabled: true,
-        reportFileName: name,
-        reportFolder: join(ROOT, 'docs', 'reference', 'api'),
-        reportTempFolder: scratch,
-      },
-      docModel: { enabled: true, apiJsonFilePath: join(scratch, `${name}.api.json`) },
-      messages: {
-        compilerMessageReporting: { default: { logLevel: 'error' } },
-        extractorMessageReporting: {
-          default: { logLevel: 'error' },
-          'ae-missing-release-tag': { logLevel: 'none' },
-          'ae-undocumented': { logLevel: 'none' },
-        },
-        // An example is plain code after its tag, as editors want it. TSDoc would want its braces escaped.
-        tsdocMessageReporting: { default: { logLevel: 'none' } },
-      },
-    },
-  });
+const CALL_TAGS = ['@example', '@throws'];
+/** Also those that are exported only as types, which TypeDoc calls interfaces. */
+const classes = new Set();
 
-/** Yields a line for each option without its default, and for each call without an example or its errors. */
-function* missingTags(items) {
-  const lacking = (item, name, tags) =>
-    tags.filter((tag) => !item.docComment.includes(tag)).map((tag) => `${name} has no ${tag}`);
-  const implementedBy = ({ implementsTokenRanges = [], excerptTokens }) =>
-    implementsTokenRanges.map(({ startIndex }) => items.find(({ name }) => name === excerptTokens[startIndex].text));
-  const CALL = ['@example', '@throws'];
-  for (const item of items) {
-    if (item.kind === 'Function') yield* lacking(item, item.name, CALL);
-    if (/(Options|Limits)$/.test(item.name) && item.kind !== 'Interface') yield `${item.name} must be an interface`;
-    for (const member of item.members ?? []) {
-      const name = `${item.name}.${member.name ?? 'constructor'}`;
-      if (/(Options|Limits)$/.test(item.name) && member.isOptional) yield* lacking(member, name, ['@defaultValue']);
-      if (!['Method', 'Constructor'].includes(member.kind) || member.name === '[Symbol.asyncDispose]') continue;
-      // One example may stand for a whole class of small methods.
-      if (lacking(item, name, CALL).length === 0) continue;
-      // An editor shows the docstring of the interface for a method that has none of its own.
-      const inherited = implementedBy(item).flatMap(({ members }) => members);
-      const documented = member.docComment ? member : inherited.find((other) => other.name === member.name);
-      yield* lacking(documented ?? member, name, CALL);
-    }
+const commentsOf = (item) =>
+  [item, item.getSignature, ...(item.signatures ?? item.type?.declaration?.signatures ?? [])].flatMap(
+    (part) => part?.comment ?? [],
+  );
+
+/** What the docstring of `item` lacks, which may be all of it. */
+function lacking(item, tags) {
+  const comments = commentsOf(item);
+  const missing = comments.length === 0 ? ['docstring'] : tags.filter((tag) => !comments.some((it) => it.getTag(tag)));
+  return missing.map((what) => `${item.getFriendlyFullName()} has no ${what}`);
+}
+
+/** Everything needs a docstring, an option also its default, and a call an example and its errors. */
+function* faultsOf(item) {
+  const isOptions = /(Options|Limits)$/.test(item.name);
+  if (isOptions && !item.kindOf(Kind.Interface)) yield `${item.name} must be an interface`;
+  yield* lacking(item, item.kindOf(Kind.Function) ? CALL_TAGS : []);
+  // One example may stand for a whole class of small methods.
+  const needsExamples = classes.has(item) && lacking(item, CALL_TAGS).length > 0;
+  for (const member of item.children ?? []) {
+    if (member.name === '[asyncDispose]') continue;
+    if (member.kindOf(Kind.Constructor) && !needsExamples) continue;
+    const isCall = member.kindOf([Kind.Method, Kind.Constructor]);
+    if (isOptions && member.flags.isOptional) yield* lacking(member, ['@defaultValue']);
+    else yield* lacking(member, isCall && needsExamples ? CALL_TAGS : []);
   }
 }
 
-/** The names that users can import, from whichever entry point. */
-function exportedNames(program) {
-  const checker = program.getTypeChecker();
-  const exportsOf = (file) => checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)));
-  return new Set(files.flatMap(exportsOf).map(({ name }) => name));
-}
+const { name, exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+const entries = Object.entries(exports).filter(([, { types }]) => types !== undefined);
+const program = ts.createProgram(
+  entries.map(([, { types }]) => join(ROOT, types)),
+  { module: ts.ModuleKind.NodeNext, lib: ['lib.es2023.d.ts'], types: ['node'], strict: true },
+);
+const app = await Application.bootstrap(
+  {
+    name: 'Scriptorium',
+    readme: 'none',
+    logLevel: 'Warn',
+    disableSources: true,
+    excludeExternals: true,
+    jsDocCompatibility: { defaultTag: false }, // defaults are prose
+    useFirstParagraphOfCommentAsSummary: true,
+    groupOrder: ['Functions', 'Classes', 'Variables', 'Constructors', 'Methods', '*'],
+    sort: ['static-first', 'required-first', 'alphabetical'],
+    navigation: { includeFolders: false },
+  },
+  [],
+);
+app.converter.on('createDeclaration', (context, item) => {
+  if (context.getSymbolFromReflection(item)?.flags & ts.SymbolFlags.Class) classes.add(item);
+});
+// A class that declares no public constructor would be shown with an empty one, or with that of `Error`.
+app.converter.on('createSignature', (context, signature, declaration) => {
+  if (signature.kindOf(Kind.ConstructorSignature) && declaration?.kind !== ts.SyntaxKind.Constructor)
+    app.converter.on('resolveBegin', () => context.project.removeReflection(signature.parent));
+});
+const project = app.converter.convert(
+  entries.map(([path, { types }]) => ({
+    displayName: join(name, path),
+    program,
+    sourceFile: program.getSourceFile(join(ROOT, types)),
+  })),
+);
 
-try {
-  const configs = entryPoints.map(configure);
-  const compilerState = CompilerState.create(configs[0], { additionalEntryPoints: files });
-  const exported = exportedNames(compilerState.program);
-  for (const config of configs) {
-    const { succeeded, apiReportChanged } = Extractor.invoke(config, {
-      compilerState,
-      localBuild: isUpdate,
-      printApiReportDiff: !isUpdate,
-      messageCallback(message) {
-        if (message.messageId === 'ae-forgotten-export' && exported.has(/"(\w+)"/.exec(message.text)[1]))
-          message.logLevel = 'none';
-        message.handled = message.logLevel === 'info';
-      },
-    });
-    if (apiReportChanged && !isUpdate) console.error('If this change is meant, run `npm run api:update`.');
-    const missing = [...missingTags(JSON.parse(readFileSync(config.apiJsonFilePath, 'utf8')).members[0].members)];
-    for (const line of missing) console.error(line);
-    if (!succeeded || missing.length > 0) process.exitCode = 1;
-  }
-} finally {
-  rmSync(scratch, { recursive: true, force: true });
+app.validate(project);
+for (const item of project.children.flatMap(({ children }) => children))
+  if (!item.kindOf(Kind.Reference)) for (const fault of faultsOf(item)) app.logger.error(fault);
+
+const [directory] = process.argv.slice(2);
+if (directory !== undefined) {
+  await app.generateDocs(project, resolve(directory));
+  console.log(`The API reference: ${pathToFileURL(join(directory, 'index.html'))}`);
 }
+if (app.logger.hasErrors() || app.logger.hasWarnings()) process.exitCode = 1;

@@ -11,6 +11,7 @@ import { ROOT } from './steps.mjs';
 /** For each npm script: name, file under dist/, and what it does. */
 const PROGRAMS = {
   bench: [
+    ['readme', 'bench/readme.js', 'the table of README.md'],
     ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
     ['archive', 'bench/archive.js', 'what an archive costs of the throughput'],
@@ -22,6 +23,8 @@ const PROGRAMS = {
     ['catch-up', 'bench/catch-up.js', 'how fast an old named log is read, and what that costs small appends'],
     ['follow', 'bench/follow.js', 'how long after its writer a follower of a quiet named log has a record'],
     ['typed', 'bench/typed.js', 'a typed state machine beside one of bytes, with a large state, and with idle timers'],
+    ['start', 'bench/start.js', 'the processor time of --help, status and an import, beside another build'],
+    ['embedded', 'bench/embedded.js', 'what the thread of startNode adds to a call'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [

@@ -57,6 +57,7 @@ const FILES = {
     'e2e',
     'model',
     'native',
+    'embed/node/three',
     'net/links/certificates',
     'net/links/conformance',
     'net/rpc/log-reader',

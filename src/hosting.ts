@@ -31,6 +31,6 @@ export { mayBeOld, type RequestHandlers, readRequests, watchForStalls } from './
 
 // The code of a state machine, as a worker bundles and loads it
 
-export { asCommonJs, bundleModule } from './node/machine/bundle.ts';
-export { type Bundle, HOST_REQUIRE, type NativePackage, type Program } from './node/machine/code.ts';
+export { asCommonJs, bundleCall, bundleModule } from './node/machine/bundle.ts';
+export { type Bundle, type CallLocation, HOST_REQUIRE, type NativePackage, type Program } from './node/machine/code.ts';
 export { loadProgram } from './node/machine/programs/load.ts';

@@ -1,5 +1,5 @@
 /**
- * Clients, workers and scribes of a cluster.
+ * {@link startNode} makes your program an {@link EmbeddedNode} of a cluster, and a {@link Client} calls one from outside.
  * @packageDocumentation
  */
 
@@ -8,7 +8,6 @@ export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/st
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
 export type { RollbackCall, RollbackFate, RollbackGroup, RollbackReport } from './apps/typed/format/rollback.ts';
 export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
-export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
 export type { Clock } from './base/clock.ts';
 export * from './base/errors.ts';
 export type { Logger } from './base/log.ts';
@@ -34,6 +33,19 @@ export type {
   Term,
   Voters,
 } from './core/types.ts';
+export type { Leader, Member } from './embed/channel/view.ts';
+export type {
+  AdminHandlerOptions,
+  HandlerOptions,
+  HttpHandler,
+  HttpRequest,
+  MetricsRegistry,
+  StreamAccess,
+  StreamsHandlerOptions,
+} from './embed/handlers/options.ts';
+export type { EmbeddedNode, NodeEvents, StopOptions, WhileLeaderOptions } from './embed/node.ts';
+export type { NodeStatus } from './embed/requests.ts';
+export { type NodeOptions, startNode } from './embed/start-node.ts';
 export type { WantedState } from './net/links/dialer.ts';
 export type { LinksStatus } from './net/links/links.ts';
 export type { OlderWorker } from './net/links/older-workers.ts';
@@ -66,33 +78,26 @@ export type {
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
-export { ScribeNode } from './node/scribe/node.ts';
-export type { ScribeNodeOptions } from './node/scribe/options.ts';
 export type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
 export type { BareWorkerOptions, SnapshotOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
+export { committedCommands, planRollback, rollBack, startWorker, WorkerNode } from './on-demand.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
 export type { ArchiveProgress, ArchiveStatus, ScrubFigures } from './ops/archive/service/status.ts';
-export {
-  type CommittedCommand,
-  type CommittedOptions,
-  type CommittedSnapshot,
-  committedCommands,
+export type {
+  CommittedCommand,
+  CommittedOptions,
+  CommittedSnapshot,
 } from './ops/operator/control/committed-commands.ts';
 export {
   type ClusterFile,
-  createCluster,
-  type FormatOptions,
-  formatScribe,
   type RecoveredFrom,
   type RestoredFrom,
   readClusterFile,
-  writeClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
-export { type StartWorkerOptions, startWorker, WorkerNode, type WorkerNodeOptions } from './start-worker.ts';
-export type { WriteOptions } from './storage/journal-types.ts';
+export type { RollbackOptions } from './roll-back.ts';
+export type { StartWorkerOptions, WorkerNodeOptions } from './start-worker.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

@@ -4,7 +4,7 @@ import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollbac
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 import { checkArgument, integer, optionsCheck, required, rule } from './base/options.ts';
 import type { MachineCode } from './core/types.ts';
-import { ADDRESSES } from './net/rpc/option-rules.ts';
+import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
 import { Client } from './node/client/client.ts';
@@ -29,7 +29,7 @@ export interface RollbackOptions {
 }
 
 const checkOptions = optionsCheck<RollbackOptions>({
-  workers: required(ADDRESSES),
+  workers: required(WORKER_ADDRESSES),
   tls: TLS,
   module: rule('a URL', (value) => value instanceof URL),
 });
@@ -39,26 +39,13 @@ const typed = () => import('./apps/typed/client/rollback.ts');
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
 
-/**
- * Tells what it would do to take a typed state machine back to `version`: the leader has the old code replay the later calls on a
- * copy. It changes nothing. If the cluster has gone back to that version already, it tells what that has done.
- * @example const { groups } = await planRollback(1, { workers: ['127.0.0.1:7120'] });
- * @throws CHANGE_REFUSED if that state is not kept, or the old code cannot take it; CODE_MISSING, SNAPSHOT_REFUSED, NO_LEADER,
- * UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
- */
+/** Documented where it is exported, in src/on-demand.ts. */
 export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('version', version, integer(1));
   return await withContacts(options, async (contacts) => (await planFor(contacts, version, options.module)).plan);
 }
 
-/**
- * Carries out a plan, with the losses that it shows, and resolves with what was done. Calls that have come since may add to its
- * groups. After an error with the outcome `unknown`, call it again: it goes back only once.
- * @example
- *   const where = { workers: ['127.0.0.1:7120'] };
- *   await rollBack(await planRollback(1, where), where);
- * @throws CHANGE_REFUSED if there would be a kind of loss that the plan lacks; and what `planRollback` throws.
- */
+/** Documented where it is exported, in src/on-demand.ts. */
 export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('plan', plan, PLAN);
   return await withContacts(options, (contacts) => carryOut(contacts, plan, options.module));

@@ -35,7 +35,9 @@ const checkArchive = optionsCheck<ArchiveOptions>({
   tiering: BOOLEAN,
   readOnly: BOOLEAN,
 });
-const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: nested(checkArchive) });
+/** @internal */
+export const ARCHIVE = nested(checkArchive);
+const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE });
 
 type Settings = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
 
@@ -46,24 +48,12 @@ async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFact
   return { load, isWanted: ({ archive }) => archive !== undefined };
 }
 
-/**
- * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
- * leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
- */
+/** Documented where it is exported, in src/on-demand.ts. */
 export class WorkerNode extends BareWorker {
   private constructor(parts: WorkerParts) {
     super(parts);
   }
 
-  /**
-   * Loads the state machine and listens. It does not wait for scribes: `ready` does.
-   * @example
-   *   const machine = { module: new URL('./machine.js', import.meta.url) };
-   *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
-   *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
-   * if the module cannot be loaded.
-   */
   static start(options: WorkerNodeOptions, overrides?: WorkerOverrides): Promise<WorkerNode>;
   /** @internal */
   static start(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode>;
@@ -91,15 +81,7 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
 /** Leaves room for the port in an id. */
 const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
 
-/**
- * Starts a worker in this process, for the cluster of a file that `scriptorium init` or `dev` has written. The file is read
- * once. It does not wait for scribes: calls do, until their deadline.
- * @example
- *   const machine = { module: new URL('./seats.js', import.meta.url) };
- *   await startWorker('data/cluster.json', { port: 7120, machine });
- * @throws BAD_OPTION, also if the file is unreadable or malformed; BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
- * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
- */
+/** Documented where it is exported, in src/on-demand.ts. */
 export async function startWorker(clusterFile: string, options: StartWorkerOptions): Promise<WorkerNode> {
   checkArgument('clusterFile', clusterFile, TEXT);
   checkArgument('options', options, OBJECT);

@@ -95,3 +95,9 @@ jobs:
           name: package
           path: scriptorium-*.tgz
           if-no-files-found: error
+      - run: npm run docs
+      - uses: actions/upload-artifact@v7
+        with:
+          name: api-reference
+          path: dist/api
+          if-no-files-found: error

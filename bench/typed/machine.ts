@@ -61,4 +61,5 @@ export default defineMachine({
       for (let done = 0; done < count; done++) context.after(DAY_MILLIS + done, 'add', 1);
     }),
   }),
+  queries: (query) => ({ total: query((state) => state.total) }),
 });

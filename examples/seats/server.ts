@@ -1,15 +1,14 @@
-/** One copy of the service. It embeds a worker, and serves HTTP at PORT. Any copy answers any request. */
+/** One copy of the service. It embeds a node, and serves HTTP at PORT. Any copy answers any request. */
 import { serve } from '@hono/node-server';
 import { type Context, Hono } from 'hono';
 import { type SSEStreamingApi, streamSSE } from 'hono/streaming';
-import { isScriptoriumError, startWorker } from 'scriptorium';
-import { isRefusal, machineClient } from 'scriptorium/machine';
-import type Seats from './seats.ts';
+import { isScriptoriumError, startNode } from 'scriptorium';
+import { isRefusal } from 'scriptorium/machine';
+import machine from './seats.ts';
 
-const port = Number(process.env.PORT ?? 7181);
-const module = new URL('./seats.js', import.meta.url);
-const worker = await startWorker('data/cluster.json', { port: port + 10, machine: { module } });
-const { commands, queries, watch } = machineClient<typeof Seats>(worker);
+const { PORT = '7181', ADDRESS: address, PEERS, SECRET: secret } = process.env;
+const node = await startNode({ directory: `data/${PORT}`, address, peers: PEERS?.split(','), secret, machine });
+const { commands, queries, watch } = node;
 
 const body = (c: Context) => c.req.json().catch(() => null); // the machine's schema checks it
 const once = (c: Context) => ({ idempotencyKey: c.req.header('idempotency-key') });
@@ -28,4 +27,5 @@ const app = new Hono()
     const isMistake = isScriptoriumError(error) && ['INVALID_INPUT', 'BAD_OPTION'].includes(error.code);
     return c.json({ error: error.message }, isMistake ? 400 : 503); // after a 503, repeat the request with its key
   });
-serve({ fetch: app.fetch, port });
+serve({ fetch: app.fetch, port: Number(PORT) });
+process.once('SIGTERM', () => node.stop().then(() => process.exit())); // ends its calls, and transfers leadership

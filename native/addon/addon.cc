@@ -12,6 +12,7 @@
 #include "addon/addon_task.h"
 #include "addon/addon_tls.h"
 #include "addon/addon_values.h"
+#include "addon/addon_view.h"
 #include "addon/memory_holder.h"
 #include "addon/read_at.h"
 #include "addon/tcp_counts.h"
@@ -93,6 +94,7 @@ Status ReadFormatOptions(const Napi::Object& given, FormatOptions* options) {
   if (options->segment_bytes % kMaxAlignment != 0) {
     return BadArgument("segmentBytes must be a multiple of 65536");
   }
+  if (given.Get("startsSmall").ToBoolean()) options->first_segment_bytes = kSmallSegmentBytes;
   options->allow_buffered = given.Get("allowBuffered").ToBoolean();
   const auto genesis = given.Get("genesis").As<Napi::Array>();
   for (uint32_t at = 0; at < genesis.Length(); ++at) {
@@ -225,6 +227,7 @@ Napi::Value ReleaseFreedMemory(const Napi::CallbackInfo& info) {
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["NativeJournal"] = NativeJournal::Class(env);
+  exports["NativeView"] = NativeView::Class(env);
   exports["NativeLinks"] = NativeLinks::Class(env);
   exports["NativeTlsSession"] = NativeTlsSession::Class(env);
   exports["makeTlsContext"] = Napi::Function::New<MakeTlsContext>(env, "makeTlsContext");

@@ -397,18 +397,36 @@ Napi::Value NativeJournal::SaveIndexTerm(const Napi::CallbackInfo& info, IndexTe
   return Ticket(info.Env(), ((*journal_).*call)(sublog.value(), {index.value(), term.value()}));
 }
 
+Napi::Value NativeJournal::Apply(const Napi::CallbackInfo& info) {
+  if (!CheckOpen(info.Env())) return info.Env().Undefined();
+  std::vector<Change> changes;
+  for (size_t at = 0; at < info.Length(); ++at) {
+    const Result<Change> change = ToChange(info[at]);
+    if (!change.ok()) return Throw(info.Env(), change.status());
+    changes.push_back(change.value());
+  }
+  return Ticket(info.Env(), journal_->Apply(changes));
+}
+
 Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
-  const Napi::Env env = info.Env();
-  if (!CheckOpen(env)) return env.Undefined();
-  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
-  if (!sublog.ok()) return Throw(env, sublog.status());
-  Result<uint64_t> from = ToInteger(info[1], "fromIndex");
-  if (!from.ok()) return Throw(env, from.status());
-  Result<uint64_t> max_bytes = ToInteger(info[2], "maxBytes");
-  if (!max_bytes.ok()) return Throw(env, max_bytes.status());
-  Result<ReadPlan> plan = journal_->PlanRead(sublog.value(), from.value(), max_bytes.value(), info[4].ToBoolean());
+  if (!CheckOpen(info.Env())) return info.Env().Undefined();
+  const Result<ReadRequest> request = ToReadRequest(info);
+  if (!request.ok()) return Throw(info.Env(), request.status());
+  const auto [sublog, index, max_bytes] = request.value();
+  return ReadPlanned(info.Env(), journal_->PlanRead(sublog, index, max_bytes, info[4].ToBoolean()), info[3]);
+}
+
+Napi::Value NativeJournal::ReadThrough(const Napi::CallbackInfo& info) {
+  if (!CheckOpen(info.Env())) return info.Env().Undefined();
+  const Result<ReadRequest> request = ToReadRequest(info);
+  if (!request.ok()) return Throw(info.Env(), request.status());
+  const auto [sublog, index, max_bytes] = request.value();
+  return ReadPlanned(info.Env(), journal_->PlanReadThrough(sublog, index, max_bytes), info[3]);
+}
+
+Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory) {
   if (!plan.ok()) return Rejected(env, plan.status());
-  Napi::Uint8Array bytes = MemoryFor(env, info[3], plan.value().bytes);
+  Napi::Uint8Array bytes = MemoryFor(env, memory, plan.value().bytes);
   // The allocation fails while the JavaScript thread is being terminated. Nobody waits for the result then.
   if (bytes.IsEmpty()) return env.Undefined();
   if (journal_->ReadRecent(plan.value(), bytes.Data())) {

@@ -45,7 +45,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
                         InstanceMethod<&NativeJournal::TruncatePrefix>("truncatePrefix"),
                         InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"),
+                        InstanceMethod<&NativeJournal::Apply>("apply"),
                         InstanceMethod<&NativeJournal::Read>("read"),
+                        InstanceMethod<&NativeJournal::ReadThrough>("readThrough"),
                         InstanceMethod<&NativeJournal::SublogState>("sublog"),
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
                         InstanceMethod<&NativeJournal::FindBulk>("findBulk"),
@@ -148,7 +150,10 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value SaveCommitHint(const Napi::CallbackInfo& info);
   using IndexTermCall = Result<uint64_t> (Journal::*)(uint64_t, IndexTerm);
   Napi::Value SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call);
+  Napi::Value Apply(const Napi::CallbackInfo& info);
   Napi::Value Read(const Napi::CallbackInfo& info);
+  Napi::Value ReadThrough(const Napi::CallbackInfo& info);
+  Napi::Value ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory);
   Napi::Value SublogState(const Napi::CallbackInfo& info);
   Napi::Value FindBulk(const Napi::CallbackInfo& info);
   void GiveUpFreeSegments(const Napi::CallbackInfo& info);

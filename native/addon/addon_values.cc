@@ -3,6 +3,13 @@
 #include <cmath>
 
 namespace scriptorium::addon {
+namespace {
+
+void SetValue(Napi::Object log, const std::vector<uint8_t>& value) {
+  if (!value.empty()) log["value"] = Napi::Buffer<uint8_t>::Copy(log.Env(), value.data(), value.size());
+}
+
+}  // namespace
 
 Napi::Error ToError(Napi::Env env, const Status& status) {
   Napi::Error error = Napi::Error::New(env, status.message());
@@ -94,6 +101,42 @@ Result<HardState> ToHardState(const Napi::Value& term, const Napi::Value& voted_
   return state;
 }
 
+Result<Change> ToChange(const Napi::Value& value) {
+  if (!value.IsObject()) return BadArgument("a change must be an object");
+  const auto given = value.As<Napi::Object>();
+  Status status;
+  const auto number = [&](const Napi::Value& object, const char* name) -> uint64_t {
+    const Result<uint64_t> read = ToInteger(object.IsObject() ? object.As<Napi::Object>().Get(name) : object, name);
+    if (!read.ok()) status = read.status();
+    return read.ok() ? read.value() : 0;
+  };
+  const auto bytes = [&](const char* name) -> std::optional<std::span<const uint8_t>> {
+    const Napi::Value field = given.Get(name);
+    if (field.IsUndefined()) return std::nullopt;
+    const Result<std::span<const uint8_t>> read = ToBytes(field, name);
+    if (!read.ok()) status = read.status();
+    return read.ok() ? std::optional(read.value()) : std::nullopt;
+  };
+  Change change{.sublog = number(given, "sublog")};
+  if (!given.Get("truncateFrom").IsUndefined()) change.truncate_from = number(given, "truncateFrom");
+  if (const Napi::Value start = given.Get("truncateThrough"); !start.IsUndefined()) {
+    change.truncate_through = IndexTerm{number(start, "index"), number(start, "term")};
+  }
+  if (const auto batch = bytes("batch")) change.batch = {const_cast<uint8_t*>(batch->data()), batch->size()};
+  change.value = bytes("value");
+  return status.ok() ? Result<Change>(change) : status;
+}
+
+Result<ReadRequest> ToReadRequest(const Napi::CallbackInfo& info) {
+  const Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  const Result<uint64_t> index = ToInteger(info[1], "fromIndex");
+  const Result<uint64_t> max_bytes = ToInteger(info[2], "maxBytes");
+  for (const auto* given : {&sublog, &index, &max_bytes}) {
+    if (!given->ok()) return given->status();
+  }
+  return ReadRequest{sublog.value(), index.value(), max_bytes.value()};
+}
+
 Napi::Number ToNumber(Napi::Env env, uint64_t value) { return Napi::Number::New(env, static_cast<double>(value)); }
 
 Napi::Value StringOrNull(Napi::Env env, const std::string& text) {
@@ -163,6 +206,7 @@ Napi::Object ToObject(Napi::Env env, const Sublog& log) {
   object["configurations"] = configurations;
   object["batches"] = ToNumber(env, log.batches().size());
   object["bytes"] = ToNumber(env, log.bytes());
+  SetValue(object, log.value());
   return object;
 }
 
@@ -205,6 +249,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection) {
     log["logStart"] = ToObject(env, inspection.logs[at].start);
     log["tail"] = ToObject(env, inspection.logs[at].tail);
     log["bytes"] = ToNumber(env, inspection.logs[at].bytes);
+    SetValue(log, inspection.logs[at].value);
     logs[at] = log;
   }
   object["logs"] = logs;

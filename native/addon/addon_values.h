@@ -29,6 +29,12 @@ Result<std::span<const uint8_t>> ToBytes(const Napi::Value& value, const char* n
 Result<std::string> ToDirectory(const Napi::Value& value);
 Result<HardState> ToHardState(const Napi::Value& term, const Napi::Value& voted_for);
 Result<FastPath::Grant> ToGrant(const Napi::Value& value);
+Result<Change> ToChange(const Napi::Value& value);
+// The first three arguments of a read.
+struct ReadRequest {
+  uint64_t sublog, index, max_bytes;
+};
+Result<ReadRequest> ToReadRequest(const Napi::CallbackInfo& info);
 Napi::Number ToNumber(Napi::Env env, uint64_t value);
 Napi::Value StringOrNull(Napi::Env env, const std::string& text);
 Napi::Object ToObject(Napi::Env env, const IndexTerm& value);

@@ -59,6 +59,9 @@ std::vector<uint8_t> EncodeSublogBase(const SublogBase& base) {
     PutVarint(&bytes, index - previous);
     previous = index;
   }
+  if (base.value.empty()) return bytes;
+  PutVarint(&bytes, base.value.size());
+  bytes.insert(bytes.end(), base.value.begin(), base.value.end());
   return bytes;
 }
 
@@ -91,6 +94,11 @@ Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
     if (step == 0) return CorruptBase("has configurations out of order");
     previous += step;
     base.configurations.push_back(previous);
+  }
+  if (reader.ok() && reader.left() > 0) {
+    const std::span<const uint8_t> value = reader.Bytes(reader.NextUpTo(kMaxValueBytes));
+    if (value.empty()) return CorruptBase("has a value of the wrong length");
+    base.value.assign(value.begin(), value.end());
   }
   if (!reader.done()) return CorruptBase("has the wrong length");
   if (!Possible(base)) return CorruptBase("tells of a log that cannot be");

@@ -30,6 +30,8 @@ struct TermRun {
   bool operator==(const TermRun&) const = default;
 };
 
+inline constexpr size_t kMaxValueBytes = 1024;
+
 // The state of a sublog without its log entries.
 struct SublogBase {
   IndexTerm log_start;
@@ -38,6 +40,7 @@ struct SublogBase {
   HardState hard_state;
   std::vector<TermRun> term_runs;
   std::vector<uint64_t> configurations;
+  std::vector<uint8_t> value;  // Whatever the sublog's user keeps beside the entries; empty for none.
   bool operator==(const SublogBase&) const = default;
 };
 

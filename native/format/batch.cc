@@ -85,6 +85,12 @@ Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes) {
   return header;
 }
 
+void LimitCount(uint8_t* batch, uint32_t count) {
+  if (Load<uint32_t>(batch + 40) <= count) return;
+  Store<uint32_t>(batch + 40, count);
+  Store<uint32_t>(batch + 52, Crc32c(batch, 52));
+}
+
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
   uint8_t* at = bytes.data();
   std::memset(at, 0, kBatchHeaderBytes);

@@ -69,6 +69,9 @@ bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch);
 // Turns the first kStubBytes of a bulk batch into its stub. Returns false if they are damaged.
 bool MakeStub(std::span<uint8_t> start);
 
+// Makes a valid batch count at most `count` entries. The bytes of the others stay in its content, and mean nothing.
+void LimitCount(uint8_t* batch, uint32_t count);
+
 // Writes a header that marks a damaged batch as lost. The checksum is wrong on purpose, so readers reject the batch.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);
 

@@ -72,6 +72,7 @@ Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
       case RecordType::kRelease:
       case RecordType::kBase:
       case RecordType::kMovedBatch:
+      case RecordType::kValue:
         break;
       default:
         return Status(Code::kUnsupportedFormat,

@@ -64,6 +64,7 @@ enum class RecordType : uint8_t {
   kRelease = 9,
   kBase = 10,
   kMovedBatch = 11,
+  kValue = 12,
   // Record type 6 is reserved for snapshots, see docs/internals/disk-format.md.
 };
 

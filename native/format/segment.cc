@@ -31,9 +31,12 @@ Status DecodeSegmentHeader(const uint8_t* at, const std::string& path, SegmentHe
   const auto table_bytes = Load<uint32_t>(at + 88);
   header->used_before = table_bytes != 0;
   header->prior_crc = Load<uint32_t>(at + 92);
+  header->grown_bytes = Load<uint64_t>(at + 96);
+  const uint64_t next_bytes = header->next_segment_bytes();
   const uint32_t alignment = header->alignment;
-  const bool sane = header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= kMaxSegmentBytes &&
-                    alignment >= kSectorBytes && alignment <= kMaxAlignment && (alignment & (alignment - 1)) == 0 &&
+  const bool sane = header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= next_bytes &&
+                    next_bytes <= kMaxSegmentBytes && alignment >= kSectorBytes && alignment <= kMaxAlignment &&
+                    (alignment & (alignment - 1)) == 0 &&
                     (table_bytes == 0 || table_bytes == PriorTableBytes(header->segment_bytes));
   return sane ? Status() : invalid();
 }
@@ -94,6 +97,7 @@ void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to) {
   Store<uint64_t>(to + 80, header.created_millis);
   Store<uint32_t>(to + 88, header.used_before ? static_cast<uint32_t>(PriorTableBytes(header.segment_bytes)) : 0);
   Store<uint32_t>(to + 92, header.prior_crc);
+  Store<uint64_t>(to + 96, header.grown_bytes);
   Store<uint32_t>(to + kSegmentHeaderBytes - 4, Crc32c(to, kSegmentHeaderBytes - 4));
 }
 

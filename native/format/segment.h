@@ -25,6 +25,8 @@ inline constexpr uint64_t kDefaultSegmentBytes = 64 << 20;
 inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 // Minimum size of a segment, enough for headers at any alignment. The Node.js addon has a higher minimum.
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
+// With a first segment of this size, a whole directory takes less than 1 MiB.
+inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
 
 inline constexpr char kPrepareName[] = "prepare.tmp";
 
@@ -38,7 +40,10 @@ struct SegmentHeader {
   uint64_t created_millis = 0;
   bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
   uint32_t prior_crc = 0;    // Checksum of the table that tells old data from new in a reused file.
+  uint64_t grown_bytes = 0;  // In a small first segment, the size of the later ones. Otherwise 0.
 
+  bool is_small() const { return grown_bytes != 0; }
+  uint64_t next_segment_bytes() const { return is_small() ? grown_bytes : segment_bytes; }
   // New files reserve room for the table, too: positions of blocks must not depend on whether a file is used again.
   uint32_t blocks_begin() const {
     return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + PriorTableBytes(segment_bytes), alignment));

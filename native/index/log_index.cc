@@ -50,23 +50,26 @@ Status Sublog::CheckHardState(const HardState& state) const {
   return Status();
 }
 
-Status Sublog::CheckTruncateSuffix(uint64_t from) const {
+Status Sublog::CheckTruncateAnywhere(uint64_t from) const {
   if (from <= log_start_.index) {
     return Status(Code::kRangeGone,
                   "cannot cut from index " + Number(from) + ": the log starts after index " + Number(log_start_.index));
   }
-  if (from == tail_.index + 1) return Status();
-  const bool starts_batch = from <= tail_.index && batches_[Find(from)].first_index == from;
-  // Never cut a log inside a batch. If recovery repeats an old cut and has not found the batch yet, trust the cut.
-  if (from > tail_.index || (!starts_batch && !batches_[Find(from)].hole())) {
-    return Status(Code::kBadOption, "cannot cut from index " + Number(from) + ": no batch starts there");
-  }
-  return Status();
+  if (from <= tail_.index + 1) return Status();
+  return Status(Code::kBadOption, "cannot cut from index " + Number(from) + ": the tail is " + Number(tail_.index));
+}
+
+Status Sublog::CheckTruncateSuffix(uint64_t from) const {
+  if (Status status = CheckTruncateAnywhere(from); !status.ok()) return status;
+  if (from > tail_.index || batches_[Find(from)].first_index == from || batches_[Find(from)].hole()) return Status();
+  return Status(Code::kBadOption, "cannot cut from index " + Number(from) + ": no batch starts there");
 }
 
 void Sublog::ApplyTruncateSuffix(uint64_t from) {
-  damaged_.erase(damaged_.lower_bound(from), damaged_.end());
-  while (!batches_.empty() && batches_.back().first_index >= from) {
+  // The first batch may begin before the log does. It goes too if none of its entries is left.
+  const uint64_t first_gone = from == log_start_.index + 1 ? 0 : from;
+  damaged_.erase(damaged_.lower_bound(first_gone), damaged_.end());
+  while (!batches_.empty() && batches_.back().first_index >= first_gone) {
     Forget(batches_.back());
     batches_.pop_back();
   }
@@ -186,7 +189,7 @@ BatchHeader Sublog::Recall(uint64_t sublog, uint64_t first_index) const {
   batch.sublog = sublog;
   batch.term = TermAt(inside);
   batch.first_index = first_index;
-  batch.count = static_cast<uint32_t>(LastIndexOf(at) - first_index + 1);
+  batch.count = CountOf(at);
   batch.content_bytes = batches_[at].bytes - static_cast<uint32_t>(kBatchHeaderBytes);
   return batch;
 }
@@ -203,7 +206,8 @@ SublogBase Sublog::Base() const {
           commit_hint_,
           hard_state_,
           {term_runs_.begin(), term_runs_.end()},
-          {configurations_.begin(), configurations_.end()}};
+          {configurations_.begin(), configurations_.end()},
+          value_};
 }
 
 void Sublog::Adopt(const SublogBase& base) {
@@ -286,9 +290,24 @@ Status LogIndex::ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt)
   if (!log.ok()) return log.status();
   if (adopt ? log.value()->blank() : log.value()->Base() == base) {
     if (adopt) log.value()->Adopt(base);
+    ApplyValue(*log.value(), base.value);
     return Status();
   }
   return Status(Code::kCorrupt, "the base of sublog " + Number(sublog) + " is not what the records before it come to");
+}
+
+Status LogIndex::CheckValue(const Sublog& log, size_t bytes) const {
+  if (bytes > kMaxValueBytes) {
+    return Status(Code::kTooLarge, "a value of " + Number(bytes) + " bytes; the limit is " + Number(kMaxValueBytes));
+  }
+  if (value_bytes_ - log.value_.size() + bytes <= kMaxAllValueBytes) return Status();
+  return Status(Code::kTooLarge,
+                "the values of all logs would exceed " + Number(kMaxAllValueBytes) + " bytes; empty some");
+}
+
+void LogIndex::ApplyValue(Sublog& log, std::span<const uint8_t> value) {
+  value_bytes_ = value_bytes_ - log.value_.size() + value.size();
+  log.value_ = std::vector<uint8_t>(value.begin(), value.end());
 }
 
 std::vector<DamagedRange> LogIndex::Damage() const {
@@ -336,7 +355,7 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const u
     case RecordType::kTruncateSuffix: {
       if (size != kTruncateSuffixBytes) return wrong_size;
       const auto from = Load<uint64_t>(bytes);
-      if (Status status = log.CheckTruncateSuffix(from); !status.ok()) return status;
+      if (Status status = log.CheckTruncateAnywhere(from); !status.ok()) return status;
       log.ApplyTruncateSuffix(from);
       return Status();
     }
@@ -350,6 +369,11 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const u
     case RecordType::kCommitHint: {
       if (size != kCommitHintBytes) return wrong_size;
       log.ApplyCommitHint({Load<uint64_t>(bytes), Load<uint64_t>(bytes + 8)});
+      return Status();
+    }
+    case RecordType::kValue: {
+      if (Status status = CheckValue(log, size); !status.ok()) return status;
+      ApplyValue(log, payload);
       return Status();
     }
     default:

@@ -25,6 +25,8 @@ namespace scriptorium {
 
 // Maximum number of sublogs in a journal. It bounds the state of all sublogs, which each segment file must store.
 inline constexpr size_t kMaxSublogs = 1 << 16;
+// Maximum size of the values of all sublogs together, for the same reason.
+inline constexpr size_t kMaxAllValueBytes = 2 << 20;
 
 // The place of a batch on disk. The last index is not stored: the next batch's first index directly follows it.
 struct BatchEntry {
@@ -57,6 +59,9 @@ class Sublog {
   void ApplyHardState(const HardState& state) { hard_state_ = state; }
   // Removes all entries from index `from` on. `from` must be the first index of a batch, or the index after the tail.
   Status CheckTruncateSuffix(uint64_t from) const;
+  // The same, but `from` may lie inside a batch. That batch stays on disk whole, and only the index knows where it
+  // ends.
+  Status CheckTruncateAnywhere(uint64_t from) const;
   void ApplyTruncateSuffix(uint64_t from);
   // Drops all entries up to and including `start` (R24). If the log ends before `start`, it becomes empty. If `start`
   // lies inside a batch, the whole batch stays on disk, but the log begins after `start`.
@@ -98,13 +103,17 @@ class Sublog {
   const std::deque<BatchEntry>& batches() const { return batches_; }
   const std::deque<TermRun>& term_runs() const { return term_runs_; }
   const std::deque<uint64_t>& configurations() const { return configurations_; }
+  const std::vector<uint8_t>& value() const { return value_; }
   // Size of all batches that were found on the disk.
   uint64_t bytes() const { return bytes_; }
   uint64_t LastIndexOf(size_t at) const {
     return at + 1 < batches_.size() ? batches_[at + 1].first_index - 1 : tail_.index;
   }
+  uint32_t CountOf(size_t at) const { return static_cast<uint32_t>(LastIndexOf(at) - batches_[at].first_index + 1); }
 
  private:
+  friend class LogIndex;  // It sets the values, because it counts their bytes.
+
   void Forget(const BatchEntry& entry) {
     bytes_ -= entry.bytes;
     if (use_ != nullptr) use_->Forget(entry.segment, entry.bytes);
@@ -120,6 +129,7 @@ class Sublog {
   IndexTerm tail_;
   IndexTerm commit_hint_;
   HardState hard_state_;
+  std::vector<uint8_t> value_;
   std::deque<BatchEntry> batches_;
   std::deque<TermRun> term_runs_;
   std::deque<uint64_t> configurations_;
@@ -138,6 +148,9 @@ class LogIndex {
   Status Replay(const FooterEntry& entry, uint32_t segment);
   // Checks that a sublog's state equals `base`, the state saved in a segment. With `adopt`, loads `base` instead.
   Status ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt);
+  // Returns TOO_LARGE unless a value of this size may replace that of `log`.
+  Status CheckValue(const Sublog& log, size_t bytes) const;
+  void ApplyValue(Sublog& log, std::span<const uint8_t> value);
   size_t CountBases() const;
   // Encodes the state of all sublogs for the start of a new segment. The first record holds the number of sublogs.
   std::vector<BasePayload> EncodeBases() const;
@@ -151,6 +164,7 @@ class LogIndex {
 
   std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each Sublog points to it.
   std::map<uint64_t, Sublog> sublogs_;
+  size_t value_bytes_ = 0;
   // A hash map, because every append looks up its sublog. The pointers stay valid, because sublogs are never removed.
   std::unordered_map<uint64_t, Sublog*> locations_;
 };

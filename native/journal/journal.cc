@@ -78,14 +78,15 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
       ChooseQueue(files, options.directory, volume.value(), options.write_mode, options.blocks_in_flight);
   if (!queue.ok()) return queue.status();
   const uint32_t segment = recovered.value().resume.segment;
+  const bool is_small = segment == 1 && recovered.value().segments.front().is_small();
   std::unique_ptr<Journal> journal(new Journal(files, options, identity, volume.value(), std::move(lock.value()),
                                                std::move(recovered.value()), std::move(queue.value()), listener));
-  if (Status status = journal->Begin(options, segment); !status.ok()) return status;
+  if (Status status = journal->Begin(options, segment, is_small); !status.ok()) return status;
   return journal;
 }
 
 // Creates a missing segment now, so that a full disk is reported here and not at the first append.
-Status Journal::Begin(const OpenOptions& options, uint32_t segment) {
+Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_small) {
   if (Status status = NoteDurable(commit_->told_sequence()); !status.ok()) return status;
   if (Status status = segments_->Start(); !status.ok()) return status;
   if (Status status = commit_->StartThread(); !status.ok()) return status;
@@ -93,7 +94,8 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment) {
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
-  if (!NothingToWitness() && segments_->Exists(segment)) {
+  // A small segment is begun too, so that a first record which is too large for it can go on to the next.
+  if ((!NothingToWitness() || is_small) && segments_->Exists(segment)) {
     const std::lock_guard lock(mutex_);  // This reads the index, which compaction and the scrubber already use.
     commit_->BeginSegment();
   }
@@ -116,7 +118,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       write_mode_(queue.mode),
       blocks_in_flight_(queue.depth),
       driven_by_(options.driven_by),
-      segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes : recovered.segments.back().segment_bytes),
+      segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes
+                                                : recovered.segments.back().next_segment_bytes()),
       lock_(std::move(lock)),
       report_(recovered.report),
       listener_(listener),
@@ -149,9 +152,9 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
 
 Journal::~Journal() { (void)Close(); }
 
-template <typename Check, typename Apply>
+template <typename Check, typename Update>
 Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check,
-                               Apply apply) {
+                               Update apply) {
   std::lock_guard lock(mutex_);
   Result<Sublog*> log = index_.Make(sublog);
   if (!log.ok()) return log.status();
@@ -275,38 +278,13 @@ std::vector<DamagedRange> Journal::Damage() const {
 Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs) const {
   const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
-  const Sublog& log = index_.Find(sublog);
-  if (from_index <= log.log_start().index) {
-    return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
-                                        std::to_string(log.log_start().index));
-  }
-  // Each stub takes an access to the disk, so it counts for more than its size.
-  constexpr size_t kStubCostBytes = 16 << 10;
-  size_t cost_bytes = 0;
-  ReadPlan plan;
-  if (from_index <= log.tail().index) {
-    for (size_t at = log.Find(from_index); at < log.batches().size(); ++at) {
-      const BatchEntry& entry = log.batches()[at];
-      if (log.Unreadable(at)) {
-        if (!plan.pieces.empty()) break;
-        return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
-                                          std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog) +
-                                          " is damaged here; other scribes have it");
-      }
-      // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
-      if (Position{entry.segment, entry.offset} >= durable_end) break;
-      const bool as_stub = as_stubs && entry.is_bulk;
-      const ReadPlan::Piece piece{sublog, entry.first_index, entry.segment, entry.offset, entry.bytes, as_stub};
-      cost_bytes += as_stub ? kStubCostBytes : entry.bytes;
-      if (!plan.pieces.empty() && cost_bytes > max_bytes) break;
-      plan.pieces.push_back(piece);
-      plan.bytes += piece.read_bytes();
-    }
-  }
-  if (plan.pieces.empty()) {
-    return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not there yet, or not yet durable");
-  }
-  return plan;
+  return PlanFrom(index_, durable_end, sublog, from_index, max_bytes, as_stubs);
+}
+
+Result<ReadPlan> Journal::PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const {
+  const Position durable_end = commit_->durable_end();
+  std::lock_guard lock(mutex_);
+  return PlanThrough(index_, durable_end, sublog, last_index, max_bytes);
 }
 
 std::optional<BatchEntry> Journal::FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const {

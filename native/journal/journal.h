@@ -19,6 +19,7 @@
 #include "format/identity.h"
 #include "index/log_index.h"
 #include "io/file.h"
+#include "journal/read_plan.h"
 #include "journal/scrubber.h"
 #include "recovery/recovery.h"
 #include "write/group_commit.h"
@@ -31,6 +32,7 @@ struct FormatOptions {
   std::string directory;
   Identity identity;  // Format() sets created_millis to the present time.
   uint64_t segment_bytes = kDefaultSegmentBytes;
+  uint64_t first_segment_bytes = 0;  // A smaller size for the first segment, or 0.
   bool allow_buffered = false;
   std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
   uint64_t hard_state_sublog = 0;
@@ -54,19 +56,13 @@ struct OpenOptions {
   DrivenBy driven_by = DrivenBy::kThread;
 };
 
-struct ReadPlan {
-  struct Piece {
-    uint64_t sublog;
-    uint64_t first_index;
-    uint32_t segment;
-    uint32_t offset;
-    uint32_t bytes;
-    bool as_stub = false;
-
-    uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
-  };
-  size_t bytes = 0;
-  std::vector<Piece> pieces;
+// What Journal::Apply() does to one sublog: at most one of the first three things, and the last.
+struct Change {
+  uint64_t sublog = 0;
+  std::span<uint8_t> batch = {};               // Is appended, and gets its checksums for that.
+  std::optional<uint64_t> truncate_from = {};  // May lie inside a batch.
+  std::optional<IndexTerm> truncate_through = {};
+  std::optional<std::span<const uint8_t>> value = {};
 };
 
 struct JournalStats {
@@ -107,14 +103,17 @@ class Journal {
   Result<uint64_t> TruncateSuffix(uint64_t sublog, uint64_t from_index);
   Result<uint64_t> TruncatePrefix(uint64_t sublog, IndexTerm start);
   Result<uint64_t> SaveCommitHint(uint64_t sublog, IndexTerm hint);
+  // Makes all changes or none, also across a crash. Each is for another sublog. At most one has a batch, and one a
+  // value.
+  Result<uint64_t> Apply(std::span<const Change> changes);
 
   // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION for a copy of another batch.
   Result<uint64_t> Repair(std::span<const uint8_t> batch);
   std::vector<DamagedRange> Damage() const;
 
-  // Plans a read of whole batches, from the one with `from_index` on. Only the first batch may exceed `max_bytes`.
-  // With `as_stubs`, only the stub of each bulk batch is read.
+  // See PlanFrom() and PlanThrough().
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
+  Result<ReadPlan> PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const;
   // Tells where the first bulk batch from `from_index` to `to_index` lies, durable or not.
   std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
@@ -159,7 +158,7 @@ class Journal {
   Journal(FileSystem& files, const OpenOptions& options, Identity identity, Volume volume,
           std::unique_ptr<DirectoryLock> lock, Recovered recovered, ChosenQueue queue, JournalListener& listener);
 
-  Status Begin(const OpenOptions& options, uint32_t segment);
+  Status Begin(const OpenOptions& options, uint32_t segment, bool is_small);
   bool NoteBegun();
   Status NoteDurable(uint64_t sequence);
   // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
@@ -167,8 +166,8 @@ class Journal {
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
-  template <typename Check, typename Apply>
-  Result<uint64_t> Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check, Apply apply);
+  template <typename Check, typename Update>
+  Result<uint64_t> Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check, Update apply);
 
   // A batch that compaction has copied to the end of the journal. The old copy is used until the new one is durable.
   struct MovedBatch {
@@ -185,7 +184,7 @@ class Journal {
   void FindStragglers();
   bool ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
-  bool Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged);
+  bool Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged);
   bool StandsAt(uint64_t sublog, uint64_t first_index, Position place) const;
   Status ReadLocations(const ReadPlan& plan, uint8_t* to);
   struct PieceRead {

@@ -155,10 +155,12 @@ ReadPlan Journal::PlanMoves(bool* damaged) {
 }
 
 // Copies a batch to the end of the journal, unless it was truncated or moved meanwhile. Returns false on an error.
-bool Journal::Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged) {
+bool Journal::Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged) {
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
   if (!StandsAt(piece.sublog, piece.first_index, from)) return true;
+  // The record that cut entries off this batch will be released with the old copy. So the new one must not count them.
+  LimitCount(bytes.data(), index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index).count);
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
   if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;
   Result<GroupCommit::Appended> appended = commit_->Append(RecordType::kMovedBatch, piece.sublog, bytes);

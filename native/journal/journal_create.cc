@@ -105,6 +105,10 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   first.number = 1;
   first.nonce = files.RandomNumber();
   first.segment_bytes = options.segment_bytes;
+  if (options.first_segment_bytes != 0) {
+    first.segment_bytes = options.first_segment_bytes;
+    first.grown_bytes = options.segment_bytes;
+  }
   first.alignment = volume.value().alignment;
   first.created_millis = identity.created_millis;
   if (Status status = PrepareSegment(files, directory, first, volume.value().direct); !status.ok()) {

@@ -7,19 +7,7 @@
 namespace scriptorium {
 namespace {
 
-// Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
-constexpr uint32_t kJoinGapBytes = 64 << 10;
-constexpr uint32_t kMaxSpanBytes = 4 << 20;
 constexpr uint32_t kKeptBufferBytes = 2 << 20;
-
-Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
-  Result<BatchHeader> batch = ParseBatch(bytes);
-  if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
-  if (batch.value().sublog != piece.sublog || batch.value().first_index != piece.first_index) {
-    return Status::At(Code::kCorrupt, path, piece.offset, "another batch stands where this one was stored");
-  }
-  return Status();
-}
 
 }  // namespace
 
@@ -28,6 +16,7 @@ bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
     if (piece.as_stub && !MakeStub({to, kStubBytes})) return false;
+    LimitCount(to, piece.count);
     to += piece.read_bytes();
   }
   return true;
@@ -46,12 +35,15 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
 }
 
 Status Journal::PlanAgain(ReadPlan* plan) const {
+  const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
   for (ReadPlan::Piece& piece : plan->pieces) {
     const Sublog& log = index_.Find(piece.sublog);
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
-    if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole()) {
+    // A batch that is not durable yet has replaced the planned one. Reading its place would look like damage.
+    if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole() ||
+        Position{entry->segment, entry->offset} >= durable_end) {
       return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
     }
     piece.segment = entry->segment;
@@ -66,20 +58,10 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   thread_local AlignedBuffer small;
   AlignedBuffer large;
   for (size_t at = 0; at < plan.pieces.size();) {
-    const ReadPlan::Piece& first = plan.pieces[at];
-    const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
-    uint32_t end = first.offset + first.read_bytes();
-    size_t last = at + 1;
-    for (; last < plan.pieces.size(); ++last) {
-      const ReadPlan::Piece& next = plan.pieces[last];
-      const bool near = next.segment == first.segment && next.offset >= end && next.offset - end <= kJoinGapBytes;
-      if (!near || next.offset + next.read_bytes() - begin > kMaxSpanBytes) break;
-      end = next.offset + next.read_bytes();
-    }
-    const size_t bytes = RoundUp(end - begin, alignment);
+    const auto [last, begin, bytes] = SpanFrom(plan, at, alignment);
     AlignedBuffer& buffer = bytes <= kKeptBufferBytes ? small : large;
     if (buffer.size() < bytes) buffer = AlignedBuffer(bytes, kMaxAlignment);
-    Result<std::shared_ptr<File>> file = segments_->OpenForReading(first.segment);
+    Result<std::shared_ptr<File>> file = segments_->OpenForReading(plan.pieces[at].segment);
     if (!file.ok()) return file.status();
     const bool read = ReadFully(*file.value(), buffer.data(), bytes, begin).ok();
     for (; at < last; ++at) {
@@ -90,6 +72,7 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
       } else if (Status status = piece.as_stub ? ReadStubAlone(piece, to) : ReadAlone(piece, to); !status.ok()) {
         return status;
       }
+      LimitCount(to, piece.count);
       to += stored.size();
     }
   }

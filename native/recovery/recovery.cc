@@ -36,7 +36,7 @@ class Recovery {
     if (Status status = FindStart(); !status.ok()) return status;
     if (Status status = Walk(); !status.ok()) return status;
     if (!options_.end_at) {
-      if (Status status = JudgeTail(); !status.ok()) return status;
+      if (Status status = JudgeTail(); !status.ok() && !HasGrown()) return status;
       if (Status status = HearWitness(); !status.ok()) return status;
     }
     if (Status status = CheckComplete(); !status.ok()) return status;
@@ -58,6 +58,8 @@ class Recovery {
   void MoveTo(size_t at, uint32_t offset);
   Status CheckComplete();
   Status JudgeTail();
+  bool HasGrown();
+  bool HasArrived(size_t at, uint32_t offset);
   Status HearWitness() const;
   Status JudgeSegment(size_t at, uint32_t from, bool* untouched);
   Status JudgePlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
@@ -194,7 +196,7 @@ Status Recovery::WalkBlocks(size_t at) {
     if (!continues.value()) {
       Result<std::optional<ProvenBlock>> damaged = Prove(at, scanner, offset);
       if (!damaged.ok()) return damaged.status();
-      if (!damaged.value()) break;
+      if (!damaged.value() || HasArrived(at, offset)) break;
       proven = std::move(damaged.value());
       found = {Found::Kind::kBlock, proven->header, proven->bytes};
     }
@@ -336,6 +338,23 @@ Status Recovery::JudgeTail() {
     }
   }
   return uncertain;
+}
+
+// True if a writer has meanwhile put the next block here. Then it was not acknowledged before recovery began.
+bool Recovery::HasArrived(size_t at, uint32_t offset) {
+  if (!options_.beside_writer) return false;
+  SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
+  Found found;
+  const Result<bool> continues = Continues(at, scanner, offset, &found);
+  return continues.ok() && continues.value();
+}
+
+// Ask this after a later block has called the next one durable: if that is still invalid then, it is damaged.
+bool Recovery::HasGrown() {
+  for (size_t at = current_; at < segments_.size(); ++at) {
+    if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
+  }
+  return false;
 }
 
 Status Recovery::HearWitness() const {

@@ -73,6 +73,8 @@ struct RecoveryOptions {
   uint32_t alignment = 4096;
   bool make_durable = true;
   bool use_footers = true;
+  // Another process may be writing. A block that becomes valid while it is judged was then on its way, and not damaged.
+  bool beside_writer = false;
   // Ignores all data after this position, to find out what would remain if it were removed (offline_repair.h).
   std::optional<Position> end_at;
   std::function<void(const BlockSummary&)> on_block;

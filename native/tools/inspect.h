@@ -17,6 +17,7 @@ struct InspectedLog {
   IndexTerm start;
   IndexTerm tail;
   uint64_t bytes;
+  std::vector<uint8_t> value;
 };
 
 struct Inspection {

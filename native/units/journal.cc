@@ -1,10 +1,13 @@
 // The journal, its write path and its tools.
 #include "journal/journal.cc"
 
+#include "journal/journal_apply.cc"
 #include "journal/journal_compact.cc"
 #include "journal/journal_create.cc"
 #include "journal/journal_read.cc"
 #include "journal/journal_release.cc"
+#include "journal/journal_view.cc"
+#include "journal/read_plan.cc"
 #include "journal/scrubber.cc"
 #include "tools/inspect.cc"
 #include "tools/offline_repair.cc"

@@ -17,13 +17,25 @@ uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t paylo
 
 uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), geometry.alignment); }
 
-uint64_t Reserve(const FooterBuilder& footer, RecordType type, size_t payload_bytes, const Geometry& geometry) {
+uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
   // Every record but a seal must leave room for a seal: an empty record, appended once when the journal becomes idle.
-  if (type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
-  return SpaceToFinish(footer, 2, HoldsBatch(type) ? 0 : payload_bytes, geometry) + SealBytes(geometry);
+  if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
+  return SpaceToFinish(footer, 2, wanted.footer_bytes, geometry) + SealBytes(geometry);
 }
 
 }  // namespace
+
+// Only a truncation takes the records with it into the reserve. Values alone could use it up, and then nothing could be
+// dropped to make room.
+Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
+  for (const NewRecord& record : records) {
+    payload_bytes += RecordBytes(record.payload.size());
+    if (!HoldsBatch(record.type)) footer_bytes += RecordBytes(record.payload.size());
+    if (record.type == RecordType::kTruncatePrefix || record.type == RecordType::kTruncateSuffix) type = record.type;
+  }
+  if (footer_bytes < payload_bytes) type = RecordType::kBatch;
+  payload_bytes -= kRecordHeaderBytes;
+}
 
 BlockStream::BlockStream(size_t max_block_bytes, const Start& start, SegmentStore& segments, BaseSource base)
     : max_block_bytes_(max_block_bytes),
@@ -35,11 +47,13 @@ BlockStream::BlockStream(size_t max_block_bytes, const Start& start, SegmentStor
   begun_ = open_->position().offset != geometry_.begin;
 }
 
-Status BlockStream::Admit(RecordType type, size_t payload_bytes, bool promised) {
+Status BlockStream::Admit(const Footprint& wanted, bool promised) {
+  const RecordType type = wanted.type;
+  const size_t payload_bytes = wanted.payload_bytes;
   if (!promised) {
     if (Status status = SpaceLeft(); !status.ok()) return status;
   }
-  const int64_t free_space = begun_ ? SpaceBehind(type, payload_bytes) : -1;
+  const int64_t free_space = begun_ ? SpaceBehind(wanted) : -1;
   if (free_space >= (promised ? 0 : ReserveFrom(type))) return Status();
   if (free_space >= 0) return segments_.SpaceFor(Next());
   const Geometry fresh = segments_.GeometryOf(Next());
@@ -49,7 +63,7 @@ Status BlockStream::Admit(RecordType type, size_t payload_bytes, bool promised) 
   blocks += base_bytes / (max_block_bytes_ / 2);
   const uint64_t needed = base_bytes + blocks * fresh.alignment +
                           RoundUp(BlockBytesFor(payload_bytes), fresh.alignment) +
-                          Reserve(FooterBuilder(), type, payload_bytes, fresh);
+                          Reserve(FooterBuilder(), wanted, fresh);
   const uint64_t capacity = fresh.end - fresh.begin;
   if (needed > capacity) {
     return Status(Code::kTooLarge, "a record of " + std::to_string(payload_bytes) + " bytes does not fit a segment");
@@ -75,14 +89,16 @@ Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
 
 bool BlockStream::NearEnd() const {
   const size_t large = std::min<size_t>(kMaxBatchBytes, (geometry_.end - geometry_.begin) / 4);
-  return begun_ && SpaceBehind(RecordType::kBatch, large) < BatchReserve();
+  return begun_ && SpaceBehind({RecordType::kBatch, large}) < BatchReserve();
 }
 
-BlockStream::Appended BlockStream::Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
+BlockStream::Appended BlockStream::Append(std::span<const NewRecord> records, const Footprint& wanted) {
   const size_t before = waiting_bytes_;
-  if (begun_ && !FitsSegment(type, payload.size())) FinishSegment();
+  if (begun_ && SpaceBehind(wanted) < 0) FinishSegment();
   BeginSegment();
-  Appended appended = Place(type, sublog, payload);
+  EnsureSpace(wanted.payload_bytes);
+  Appended appended{};
+  for (const NewRecord& record : records) appended = Place(record.type, record.sublog, record.payload);
   appended.bytes = waiting_bytes_ - before;
   return appended;
 }
@@ -128,19 +144,20 @@ int64_t BlockStream::ReserveFrom(RecordType type) const {
 
 uint64_t BlockStream::SpaceForMoves() {
   if (!begun_ || !SpaceLeft().ok()) return 0;
-  const int64_t free_space = SpaceBehind(RecordType::kMovedBatch, 0) - ReserveFrom(RecordType::kMovedBatch);
+  const int64_t free_space = SpaceBehind({RecordType::kMovedBatch, 0}) - ReserveFrom(RecordType::kMovedBatch);
   return static_cast<uint64_t>(std::max<int64_t>(free_space, 0));
 }
 
 // Returns the bytes left in the segment after a new record and the footer. Negative if the record does not fit.
-int64_t BlockStream::SpaceBehind(RecordType type, size_t payload_bytes) const {
+int64_t BlockStream::SpaceBehind(const Footprint& wanted) const {
+  const size_t payload_bytes = wanted.payload_bytes;
   uint64_t end = open_->position().offset;
   if (open_->Fits(payload_bytes)) {
     end += RoundUp(kBlockHeaderBytes + open_->content_bytes() + RecordBytes(payload_bytes), geometry_.alignment);
   } else {
     end += (open_->empty() ? 0 : open_->block_bytes()) + RoundUp(BlockBytesFor(payload_bytes), geometry_.alignment);
   }
-  end += Reserve(segment_.footer, type, payload_bytes, geometry_);
+  end += Reserve(segment_.footer, wanted, geometry_);
   return static_cast<int64_t>(geometry_.end) - static_cast<int64_t>(end);
 }
 

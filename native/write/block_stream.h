@@ -27,6 +27,24 @@ namespace scriptorium {
 // Returns the state of all sublogs. Called while the journal is locked, so it must not lock the journal again.
 using BaseSource = std::function<std::vector<BasePayload>()>;
 
+struct NewRecord {
+  RecordType type;
+  uint64_t sublog;
+  std::span<const uint8_t> payload;
+};
+
+// The space that a record needs, or several that must share a block.
+struct Footprint {
+  Footprint(RecordType type, size_t payload_bytes)
+      : type(type), payload_bytes(payload_bytes), footer_bytes(HoldsBatch(type) ? 0 : payload_bytes) {}
+  // At most one of the records may be a batch.
+  explicit Footprint(std::span<const NewRecord> records);
+
+  RecordType type;       // Decides how much of a segment's reserve may be used.
+  size_t payload_bytes;  // All but the header of the first record.
+  size_t footer_bytes;   // What the footer repeats.
+};
+
 class BlockStream {
  public:
   using Block = std::unique_ptr<BlockBuffer>;
@@ -53,17 +71,17 @@ class BlockStream {
   }
 
   // Returns TOO_LARGE if no segment can hold the record, or NO_SPACE if the disk is full and no space was `promised`.
-  Status Admit(RecordType type, size_t payload_bytes, bool promised);
+  Status Admit(const Footprint& wanted, bool promised);
   // Returns NO_SPACE if the disk may lack room for this number of batches. `record_bytes` is their total size.
   Status AdmitBatches(size_t batches, size_t record_bytes);
-  Status AdmitSmall() { return Admit(RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment, false); }
+  Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }
   // Returns how many bytes of batches can be moved from older segments to the current segment.
   uint64_t SpaceForMoves();
   // Size of the sublog states in this segment. 0 (unknown) if the segment began before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
   bool NearEnd() const;
-  // Appends a record. The caller must first check with Admit() that there is room for the record.
-  Appended Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
+  // Appends records to one block, and tells of the last. The caller must first check with Admit() that there is room.
+  Appended Append(std::span<const NewRecord> records, const Footprint& wanted);
   // Appends the state of all sublogs if the current segment is empty. Returns the number of bytes added.
   size_t BeginSegment();
   bool begun() const { return begun_; }
@@ -90,8 +108,7 @@ class BlockStream {
 
  private:
   Appended Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
-  int64_t SpaceBehind(RecordType type, size_t payload_bytes) const;
-  bool FitsSegment(RecordType type, size_t payload_bytes) const { return SpaceBehind(type, payload_bytes) >= 0; }
+  int64_t SpaceBehind(const Footprint& wanted) const;
   int64_t BatchReserve() const;
   int64_t ReserveFrom(RecordType type) const;
   Status SpaceLeft();

@@ -44,17 +44,25 @@ Status GroupCommit::StartThread() {
 GroupCommit::~GroupCommit() { (void)Close(); }
 
 Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
+  const NewRecord record{type, sublog, payload};
+  return Append({&record, 1}, {type, payload.size()}, type == RecordType::kBatch);
+}
+
+Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> records, const Footprint& wanted,
+                                                  bool may_be_promised) {
+  const RecordType type = wanted.type;
   Appended appended;
   bool wake;
   {
     const std::lock_guard lock(mutex_);
-    const size_t record_bytes = RecordBytes(payload.size());
-    const bool promised = type == RecordType::kBatch && record_bytes <= promised_bytes_;
-    if (Status status = Admit(type, payload.size(), promised); !status.ok()) return status;
+    const size_t record_bytes = RecordBytes(wanted.payload_bytes);
+    const bool promised = may_be_promised && record_bytes <= promised_bytes_;
+    if (Status status = Admit(wanted, promised); !status.ok()) return status;
     if (promised) promised_bytes_ -= record_bytes;
-    appended = stream_.Append(type, sublog, payload);
+    appended = stream_.Append(records, wanted);
     pending_bytes_ += appended.bytes;
-    if (type == RecordType::kRelease) releases_.emplace_back(appended.ticket, Load<uint64_t>(payload.data()));
+    if (type == RecordType::kRelease)
+      releases_.emplace_back(appended.ticket, Load<uint64_t>(records[0].payload.data()));
     if (type == RecordType::kMovedBatch) last_move_ = appended.ticket;
     // Wake the background thread if it must write this record, or if it sleeps until the journal is used again.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
@@ -68,11 +76,11 @@ Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t subl
   return appended;
 }
 
-Status GroupCommit::Admit(RecordType type, size_t payload_bytes, bool promised) {
+Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
   // Always take votes and other small records. Their user asks AdmitSmall() before it causes more of them.
-  const bool is_limited = HoldsBatch(type) && !promised;
-  Status status = is_limited ? AdmitPending(RecordBytes(payload_bytes)) : AdmitAny(promised);
-  return status.ok() ? stream_.Admit(type, payload_bytes, promised) : status;
+  const bool is_limited = HoldsBatch(wanted.type) && !promised;
+  Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
+  return status.ok() ? stream_.Admit(wanted, promised) : status;
 }
 
 Status GroupCommit::AdmitAny(bool promised) const {
@@ -114,7 +122,8 @@ void GroupCommit::AppendSeal() {
   sealed_ = true;
   if (!stream_.begun() || !segments_.Exists(stream_.open_segment())) return;
   seal_sequence_ = stream_.open_sequence();
-  pending_bytes_ += stream_.Append(RecordType::kSeal, 0, {}).bytes;
+  const NewRecord seal{RecordType::kSeal, 0, {}};
+  pending_bytes_ += stream_.Append({&seal, 1}, {seal.type, 0}).bytes;
 }
 
 void GroupCommit::BeginSegment() {

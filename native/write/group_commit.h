@@ -97,6 +97,10 @@ class GroupCommit {
   Status StartThread();
 
   Result<Appended> Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
+  // Appends all records to one block, so that a crash leaves all or none. Tells of the last one.
+  Result<Appended> AppendTogether(std::span<const NewRecord> records) {
+    return Append(records, Footprint(records), false);
+  }
   // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
   Status AdmitAll(size_t batches, size_t record_bytes);
   Status AdmitSmall();
@@ -154,7 +158,8 @@ class GroupCommit {
     std::chrono::steady_clock::time_point submitted;
   };
 
-  Status Admit(RecordType type, size_t payload_bytes, bool promised);
+  Result<Appended> Append(std::span<const NewRecord> records, const Footprint& wanted, bool may_be_promised);
+  Status Admit(const Footprint& wanted, bool promised);
   Status AdmitAny(bool promised) const;
   Status AdmitPending(size_t record_bytes) const;
   void AppendSeal();

@@ -440,6 +440,7 @@ void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
 
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   const uint64_t below = released_;
+  const uint64_t too_small = headers_.begin()->second.is_small() ? headers_.begin()->first : 0;
   std::vector<uint64_t> numbers;
   for (auto at = headers_.begin(); at != headers_.end() && at->first < below; at = headers_.erase(at)) {
     numbers.push_back(at->first);
@@ -454,7 +455,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     const std::string kept_name = KeptSegmentName(*number);
     if (std::find(names.value().begin(), names.value().end(), kept_name) != names.value().end()) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, kept_name));
-    } else if (free_segments.size() < free_space) {
+    } else if (free_segments.size() < free_space && *number != too_small) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, FreeSegmentName(*number)));
       free_segments.push_back(*number);
     } else {

@@ -2,7 +2,11 @@
 FROM node:24-bookworm AS build
 WORKDIR /build
 COPY . .
-RUN node scripts/setup.mjs --to-run && npm prune --omit=dev --ignore-scripts
+# The image keeps the client for S3, in the version of the lock file.
+RUN node scripts/setup.mjs --to-run \
+  && npm pkg delete devDependencies.@aws-sdk/client-s3 \
+  && npm pkg set 'dependencies.@aws-sdk/client-s3=*' \
+  && npm prune --omit=dev --ignore-scripts
 
 FROM node:24-bookworm-slim
 WORKDIR /opt/scriptorium

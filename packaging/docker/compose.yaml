@@ -1,10 +1,18 @@
-# Three scribes and two workers with named logs, on one machine. See docs/guides/containers.md.
+# Three nodes with named logs, on one machine. See docs/guides/containers.md.
 name: scriptorium
 
-x-server: &server
+x-node: &node
   image: scriptorium
+  command:
+    - node
+    - --dir=/var/lib/scriptorium
+    - --peers=node-0:7101,node-1:7101,node-2:7101
+    - --secret-file=/run/secrets/token
+    - --admin=0.0.0.0:7190
+    - --machine=scriptorium/logs
   restart: unless-stopped
   read_only: true
+  tmpfs: [/tmp]
   secrets: [token]
   healthcheck:
     test:
@@ -15,44 +23,24 @@ x-server: &server
     interval: 10s
     start_period: 1m
 
-x-scribe: &scribe
-  <<: *server
-  command:
-    - scribe
-    - --dir=/var/lib/scriptorium
-    - --peers=scribe-0:7101,scribe-1:7101,scribe-2:7101
-    - --secret-file=/run/secrets/token
-    - --admin=0.0.0.0:7190
-
 services:
-  scribe-0:
-    <<: *scribe
-    hostname: scribe-0
-    volumes: ["scribe-0:/var/lib/scriptorium"]
-  scribe-1:
-    <<: *scribe
-    hostname: scribe-1
-    volumes: ["scribe-1:/var/lib/scriptorium"]
-  scribe-2:
-    <<: *scribe
-    hostname: scribe-2
-    volumes: ["scribe-2:/var/lib/scriptorium"]
-  worker:
-    <<: *server
-    command:
-      - worker
-      - --peers=scribe-0:7101,scribe-1:7101,scribe-2:7101
-      - --secret-file=/run/secrets/token
-      - --admin=0.0.0.0:7190
-      - --machine=scriptorium/logs
-    tmpfs: [/tmp]
-    deploy:
-      replicas: 2
+  node-0:
+    <<: *node
+    hostname: node-0
+    volumes: ["node-0:/var/lib/scriptorium"]
+  node-1:
+    <<: *node
+    hostname: node-1
+    volumes: ["node-1:/var/lib/scriptorium"]
+  node-2:
+    <<: *node
+    hostname: node-2
+    volumes: ["node-2:/var/lib/scriptorium"]
 
 volumes:
-  scribe-0:
-  scribe-1:
-  scribe-2:
+  node-0:
+  node-1:
+  node-2:
 
 secrets:
   token:

@@ -4,5 +4,9 @@ const { join } = require('node:path');
 
 const PROGRAM = join(__dirname, '../../dist/src/cli/main.js');
 
+// These come as one file anyway, which the tests must run.
+const isBundled = ['status', 'check'].includes(process.argv[2]);
+
 const { runMain } = Module;
-Module.runMain = (entry = process.argv[1]) => runMain(entry === PROGRAM ? join(__dirname, 'main.mjs') : entry);
+Module.runMain = (entry = process.argv[1]) =>
+  runMain(entry === PROGRAM && !isBundled ? join(__dirname, 'main.mjs') : entry);

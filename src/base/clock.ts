@@ -1,6 +1,7 @@
 /** The only file that reads a clock. Most other code is given a `Clock`, so that tests can control time. */
 import { bootMillis } from './addon/addon.ts';
 
+/** Time and timers, which a test or a simulator can replace. */
 export interface Clock {
   /** Milliseconds since boot, with fractions. Suspended time counts, because leases rely on that (R22). */
   now(): number;

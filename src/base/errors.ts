@@ -8,6 +8,7 @@ export type Outcome = 'not-executed' | 'executed' | 'unknown';
 
 /** What holds for all errors with one code. */
 export interface ErrorEntry {
+  /** Whether a command that fails with this code took effect. */
   readonly outcome: Outcome;
   /** True if the same call may succeed when it is repeated later, without any other change. */
   readonly retriable: boolean;
@@ -239,6 +240,7 @@ export type ErrorCode = keyof typeof ERRORS;
 
 /** One reason why an input does not match its schema. */
 export interface InputIssue {
+  /** In the words of the schema's library. */
   readonly message: string;
   /** The keys that lead to the wrong part of the input. */
   readonly path: readonly (string | number)[];
@@ -246,10 +248,13 @@ export interface InputIssue {
 
 /** The only error class of this package. `cause` holds the original error of the operating system or a peer. */
 export class ScriptoriumError extends Error {
+  /** What has gone wrong. Test this, since messages may change. */
   readonly code: ErrorCode;
+  /** Whether the command took effect. */
   readonly outcome: Outcome;
+  /** True if the same call may succeed later, without any other change. */
   readonly retriable: boolean;
-  /** Only with INDEX_TAKEN: the index that the next entry or record gets. */
+  /** With INDEX_TAKEN: the index that the next entry or record gets. With RANGE_GONE after `truncateSuffix`: where it cut. */
   declare readonly nextIndex?: number;
   /** Only with INVALID_INPUT: what the schema has found. */
   declare readonly issues?: readonly InputIssue[];

@@ -10,7 +10,9 @@ import { ScriptoriumError } from './errors.ts';
 export interface Rule {
   /** Completes the sentence "give …". */
   readonly expected: string;
+  /** True if the value is allowed. */
   accepts(value: unknown): boolean;
+  /** True if the option must be given. */
   readonly isRequired?: boolean;
   /** Checks the options inside this one. */
   readonly inner?: OptionsCheck;

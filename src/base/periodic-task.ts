@@ -21,6 +21,7 @@ export class PeriodicTask {
     this.#later();
   }
 
+  /** Starts no further call. One that is running goes on. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel();

@@ -1,14 +1,2 @@
-/** The version of this package. */
-import { readFileSync } from 'node:fs';
-
-/** Reads package.json, which is three directories above the compiled file (dist/src/base). A bundle has none. */
-function readVersion(): string {
-  try {
-    const { name, version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'));
-    return name === 'scriptorium' ? String(version) : '0';
-  } catch {
-    return '0';
-  }
-}
-
-export const VERSION = readVersion();
+/** The version of this package. It is spelt out, since a bundle has no package.json. A test compares the two. */
+export const VERSION: string = '0.2.0';

@@ -1,10 +1,13 @@
 /** Runs a `scriptorium` command. An error without a code is a bug in scriptorium, so its stack trace is printed. */
 import { isScriptoriumError } from '../base/errors.ts';
-import { EXIT, exitCodeOf } from './command.ts';
+import { type Command, EXIT, exitCodeOf } from './command.ts';
 import { loadCommands } from './commands/index.ts';
 import { allowHeapGrowth } from './heap-growth.ts';
 import { note, print, printWithoutWaiting } from './output.ts';
 import { parseCommandLine } from './program.ts';
+
+/** Once a flag of V8 has changed, Node.js compiles its own modules anew, in each thread. So that waits until they are loaded. */
+const STARTING_MILLIS = 2000;
 
 /** Handles write errors on standard output. EPIPE is ignored: `| head -1` causes it. Other errors end the process. */
 function watchOutput(): void {
@@ -16,13 +19,23 @@ function watchOutput(): void {
   });
 }
 
+/** Loads no more than is needed to parse `args`. */
+async function commandsFor(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<readonly Command[]> {
+  const called = await loadCommands(args.find((word) => word !== 'help' && word !== '--') ?? '');
+  if (environment.SCRIPTORIUM_CONFIG === undefined && !args.some((word) => word.startsWith('--config'))) return called;
+  try {
+    parseCommandLine(called, args, environment);
+    return called;
+  } catch {
+    return await loadCommands(); // the settings file may have a table such as [members-add]
+  }
+}
+
 /** Rejects only if a module cannot be loaded. Other errors are printed, and become the exit code that it returns. */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
   watchOutput();
-  allowHeapGrowth();
-  // The tables of a settings file are checked against the names of all commands.
-  const hasFile = environment.SCRIPTORIUM_CONFIG !== undefined || args.some((word) => word.startsWith('--config'));
-  const commands = await loadCommands(hasFile ? undefined : args[0]);
+  setTimeout(allowHeapGrowth, STARTING_MILLIS).unref();
+  const commands = await commandsFor(args, environment);
   try {
     const parsed = parseCommandLine(commands, args, environment);
     if ('text' in parsed) {

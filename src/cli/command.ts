@@ -5,16 +5,12 @@
 import type { ErrorCode } from '../base/errors.ts';
 import type { Options, Settings } from './options/options.ts';
 
-/** The first word of related commands: `scriptorium PARENT COMMAND`. */
-export interface ParentCommand {
-  readonly name: string;
-  readonly summary: string;
-}
-
 export interface Command<O extends Options = Options> {
-  readonly parent?: ParentCommand;
+  /** The first word of related commands: `scriptorium PARENT COMMAND`. */
+  readonly parent?: string;
   readonly name: string;
-  readonly summary: string;
+  /** For a command with a parent. What a first word stands for is in commands/index.ts. */
+  readonly summary?: string;
   /** For `--help`: what follows the name of the command in a shell. */
   readonly examples: readonly [string, ...string[]];
   readonly options: O;
@@ -22,7 +18,6 @@ export interface Command<O extends Options = Options> {
   readonly operands?: readonly (keyof O & string)[];
   /** One more operand, which may be left out. */
   readonly optionalOperand?: keyof O & string;
-  readonly hidden?: boolean;
   /** True if it runs until it is stopped: output that nobody reads must not block it. */
   readonly isServer?: boolean;
   /** Run the command. Resolves to the exit code of the process. */
@@ -30,8 +25,7 @@ export interface Command<O extends Options = Options> {
 }
 
 /** Returns the words that name a command in a shell, such as `dev` or `members add`. */
-export const fullNameOf = ({ parent, name }: Command): string =>
-  parent === undefined ? name : `${parent.name} ${name}`;
+export const fullNameOf = ({ parent, name }: Command): string => (parent === undefined ? name : `${parent} ${name}`);
 
 /** Returns the name of a command's table in the TOML settings file, such as `dev` or `members-add`. */
 export const tableOf = (command: Command): string => fullNameOf(command).replace(' ', '-');

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** Entry point of `scriptorium`. Imports the rest at run time, so that an incomplete build causes a one-line error. */
+import { createRequire } from 'node:module';
 
 /** Says what to do if the program cannot be loaded. Returns null if the error has nothing to do with the build. */
 function remedyFor(error: unknown): string | null {
@@ -7,12 +8,15 @@ function remedyFor(error: unknown): string | null {
   const reason = error.message.split('\n')[0]!;
   const code = 'code' in error ? error.code : null;
   // An interrupted build leaves out modules, or writes only the beginning of one.
-  if (code !== 'ERR_MODULE_NOT_FOUND' && !(error instanceof SyntaxError)) return null;
+  if (!String(code).endsWith('MODULE_NOT_FOUND') && !(error instanceof SyntaxError)) return null;
   return `the build is not complete: run \`npm run setup\` in a checkout, or install the package again (${reason})`;
 }
 
 try {
-  const { runCommandLine } = await import('./command-line.ts');
+  // Scripts and monitors run these two again and again, so the build makes one file of all that they need.
+  const { runCommandLine }: typeof import('./command-line.ts') = ['status', 'check'].includes(process.argv[2] ?? '')
+    ? createRequire(import.meta.url)('./status.cjs')
+    : await import('./command-line.ts');
   process.exitCode = await runCommandLine(process.argv.slice(2), process.env);
 } catch (error) {
   const remedy = remedyFor(error);

@@ -1,8 +1,8 @@
 /** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
-import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
+import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from '../base/libraries/commander.ts';
 import { VERSION } from '../base/version.ts';
-import { type Command, EXIT, fullNameOf, type ParentCommand, tableOf } from './command.ts';
-import type { ListedCommand } from './commands/index.ts';
+import { type Command, EXIT, fullNameOf, tableOf } from './command.ts';
+import { FIRST_WORDS } from './commands/index.ts';
 import { badOption, type Options, type Settings } from './options/options.ts';
 import { dashed, resolveSettings } from './options/settings.ts';
 
@@ -64,12 +64,10 @@ function withMeaning(error: CommanderError, command: Command): Error {
   );
 }
 
-function addCommand(parent: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): CommanderCommand {
+function declareCommand(added: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): void {
   const { options, operands: needed = [], optionalOperand } = command;
   const operands = optionalOperand === undefined ? needed : [...needed, optionalOperand];
-  const added = parent
-    .command(command.name, { hidden: command.hidden === true })
-    .description(command.summary)
+  added
     .allowExcessArguments(false)
     .addHelpText('after', examplesHelp([command]))
     .exitOverride((error) => {
@@ -85,7 +83,7 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
       declared.argParser((given: string, before: readonly string[] | undefined) => [...(before ?? []), given]);
     added.addOption(declared);
   }
-  return added
+  added
     .option('--config <file>', 'Settings file (TOML); also SCRIPTORIUM_CONFIG.')
     .option('--print-config', 'Print every setting with where it came from, and end.')
     .action((...given: unknown[]) => {
@@ -94,22 +92,17 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
     });
 }
 
-function addParent(
-  program: CommanderCommand,
-  { name, summary }: ParentCommand,
-  all: readonly Command[],
-): CommanderCommand {
-  const commands = all.filter(({ parent }) => parent?.name === name);
-  const added = program.command(name).description(summary).addHelpText('after', examplesHelp(commands));
-  return added.allowExcessArguments(true).action(() => {
+function declareParent(added: CommanderCommand, commands: readonly Command[]): void {
+  added.addHelpText('after', examplesHelp(commands));
+  added.allowExcessArguments(true).action(() => {
     const names = commands.map((command) => command.name).join(', ');
     const [given] = added.args;
-    throw badOption(`${name} needs one of ${names}${given === undefined ? '' : `, not ${given}`}`);
+    throw badOption(`${added.name()} needs one of ${names}${given === undefined ? '' : `, not ${given}`}`);
   });
 }
 
 /** Finds the command and the flags in `args` (without node and script name). Throws BAD_OPTION if one is unknown. */
-export function parseFlags(commands: readonly ListedCommand[], args: readonly string[]): GivenFlags | Printout {
+export function parseFlags(commands: readonly Command[], args: readonly string[]): GivenFlags | Printout {
   let text = '';
   let given: GivenFlags | undefined;
   const program = new CommanderCommand('scriptorium')
@@ -121,13 +114,16 @@ export function parseFlags(commands: readonly ListedCommand[], args: readonly st
     // Commander throws errors instead of printing them: command-line.ts prints all errors in one format.
     .exitOverride()
     .configureOutput({ writeOut: (more) => (text += more), writeErr: () => {}, outputError: () => {} });
-  for (const command of commands) {
-    const { parent, heading } = command;
-    program.commandsGroup(heading);
+  const choose = (chosen: GivenFlags) => (given = chosen);
+  for (const { heading, word, summary, hidden = false } of FIRST_WORDS) {
+    const added = program.commandsGroup(heading).command(word, { hidden }).description(summary);
     // A command can be a parent too: `bench` and `bench compare`.
-    const known = program.commands.find((added) => added.name() === parent?.name);
-    const owner = parent === undefined ? program : (known ?? addParent(program, parent, commands));
-    addCommand(owner, command, (chosen) => (given = chosen));
+    const own = commands.find((command) => fullNameOf(command) === word);
+    const children = commands.filter(({ parent }) => parent === word);
+    if (own === undefined) declareParent(added, children);
+    else declareCommand(added, own, choose);
+    for (const child of children)
+      declareCommand(added.command(child.name).description(child.summary ?? ''), child, choose);
   }
   program.commandsGroup('Help:').helpCommand(true);
   try {
@@ -142,7 +138,7 @@ export function parseFlags(commands: readonly ListedCommand[], args: readonly st
 
 /** Finds the command and the values of all its options. Throws BAD_OPTION. */
 export function parseCommandLine(
-  commands: readonly ListedCommand[],
+  commands: readonly Command[],
   args: readonly string[],
   environment: NodeJS.ProcessEnv,
 ): { readonly command: Command; readonly settings: Settings<Options> } | Printout {
@@ -151,7 +147,7 @@ export function parseCommandLine(
   const { command, flags } = parsed;
   const { settings, origins } = resolveSettings(command.options, {
     command: tableOf(command),
-    tables: commands.map(tableOf),
+    tables: [...FIRST_WORDS.filter((entry) => 'command' in entry).map(({ word }) => word), ...commands.map(tableOf)],
     flags,
     environment,
     file: flags.config ?? environment.SCRIPTORIUM_CONFIG,

@@ -106,6 +106,7 @@ export type WorkerEvent =
   | { readonly kind: 'transfer'; readonly request: number; readonly to: Incarnation | null }
   | { readonly kind: 'applied'; readonly index: Index };
 
+/** What a worker does in its term: it follows the leader, asks for votes, or leads. */
 export type Role = 'learner' | 'candidate' | 'leader';
 
 /** A committed entry that is missing from the leader's log (R31). */

@@ -12,6 +12,7 @@ import { MAX_SCRIBES } from './limits.ts';
 import { membersOf, whyNotQuorums } from './quorum.ts';
 import type { ArchiveSetting, Configuration, Quorums, ScribeId, ScribeMember, StorageUuid, Voters } from './types.ts';
 
+/** Fixed quorum sizes, or a majority of however many scribes there are. */
 export type QuorumChoice = Quorums | 'majority';
 
 /** If the cluster uses fixed quorum sizes, `add` and `remove` must give new sizes for the new number of scribes. */

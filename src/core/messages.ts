@@ -10,6 +10,7 @@ import type {
   WorkerIdentity,
 } from './types.ts';
 
+/** Identifies the server at the other end of a link, with its role. */
 export type PeerKey = `scribe:${string}` | `worker:${string}`;
 
 export const scribeKey = (storageUuid: StorageUuid): PeerKey => `scribe:${storageUuid}`;

@@ -20,7 +20,9 @@ export type StorageUuid = Named<string, 'storage uuid'>;
 
 /** Identifies one log entry for ever. Two logs that share an entry also share all entries before it (Log Matching). */
 export interface EntryId {
+  /** The entry's position in the log, from 1. */
   readonly index: Index;
+  /** The term of the leader that appended it. */
   readonly term: Term;
 }
 
@@ -42,8 +44,11 @@ export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'body' || 
 
 /** `length` bytes of the pack with the id `pack`, from the byte `offset` on. */
 export interface PackRange {
+  /** The pack's id. */
   readonly pack: number;
+  /** Bytes from the start of the pack's content. */
   readonly offset: number;
+  /** In bytes. */
   readonly length: number;
 }
 
@@ -52,14 +57,19 @@ export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind =
 
 /** Identifies the code of a state machine: its name, and the hash of its bundle or its version, as 32 hex digits. */
 export interface MachineCode {
+  /** The name by which people know the code. */
   readonly file: string;
+  /** 32 hex digits. */
   readonly hash: string;
   /** If an operator has swapped it in: code that command lines may still name, and that is not to be deployed again. */
   readonly overrides?: readonly MachineCode[];
 }
 
+/** A change of the state machine's code, which all workers make at the same log entry. */
 export interface Swap {
+  /** The code that applies the entries before it. */
   readonly from: MachineCode;
+  /** The code that applies the entries after it. */
   readonly to: MachineCode;
   /** The state is not handed over: `to` builds it again from the log, for which it has given the same answers as `from`. */
   readonly replays?: true;
@@ -92,12 +102,15 @@ export const isNamingCommand = ({ from }: Swap): boolean => from.hash === ANY_HA
 export interface MemoryUse {
   /** Part of `limitBytes` that the state needs. The state machine dies shortly before 1. */
   readonly share: number;
+  /** The limit of which `share` is a part. */
   readonly limitBytes: number;
 }
 
 /** Stands for the whole state of a state machine after the log entry `index`. */
 export interface StateDigest {
+  /** The last entry that the state includes. */
   readonly index: Index;
+  /** Equal on all workers whose states are equal. */
   readonly digest: string;
 }
 
@@ -106,14 +119,19 @@ export interface StateDigest {
  * include the header) after the leader has encoded them, so logs are truncated only at batch boundaries.
  */
 export interface Batch {
+  /** What its entries are. */
   readonly kind: BatchKind;
+  /** The term of the leader that made it. */
   readonly term: Term;
+  /** The log index of its first entry. */
   readonly firstIndex: Index;
   /** Number of entries in the batch, at least 1. */
   readonly count: number;
   /** When the leader built the batch, in milliseconds since 1970. Timestamps never decrease along the log. */
   readonly timestampMillis: number;
+  /** The encoded batch, with its header. */
   readonly bytes: Uint8Array;
+  /** The new members and quorums, if this batch changes them. */
   readonly configuration?: Configuration;
   /** In a batch of kind `skip`: index of the entry that is not to be applied. */
   readonly skipped?: Index;
@@ -137,7 +155,9 @@ export const lastIndex = (batch: Batch): Index => batch.firstIndex + batch.count
 
 /** A scribe of the cluster. The storage uuid of its disk identifies a scribe, not its name or its address (R26). */
 export interface ScribeMember {
+  /** The name by which operators know it. */
   readonly scribeId: ScribeId;
+  /** The random id that its directory got when it was formatted. */
   readonly storageUuid: StorageUuid;
   /** The scribe's network address as `host:port`. */
   readonly address: string;
@@ -145,13 +165,17 @@ export interface ScribeMember {
 
 /** How many scribes it takes to commit an entry and to elect a leader. quorum.ts checks which sizes are safe. */
 export interface Quorums {
+  /** How many scribes must have an entry on disk before it is acknowledged. */
   readonly commit: number;
+  /** How many votes elect a leader. */
   readonly vote: number;
 }
 
 /** Scribes that decide together. Without `quorums`, a majority decides, however many scribes there are. */
 export interface Voters {
+  /** Each has one vote. */
   readonly scribes: readonly ScribeMember[];
+  /** Absent if a majority decides. */
   readonly quorums?: Quorums;
 }
 
@@ -186,13 +210,17 @@ export interface ArchiveSetting {
   readonly tiering?: boolean;
 }
 
+/** A configuration with its place in the log. */
 export interface LoggedConfiguration {
+  /** The entry that holds it. */
   readonly id: EntryId;
+  /** The members and quorums from that entry on. */
   readonly configuration: Configuration;
 }
 
 /** What a snapshot says about the log: it replaces all entries up to `id`, which were committed. */
 export interface SnapshotBase {
+  /** The last entry that the snapshot includes. */
   readonly id: EntryId;
   /** Timestamp of the entry `id`. Later entries never have a lower one. */
   readonly timestampMillis: number;

@@ -23,6 +23,17 @@ export const isLoopback = (host: string): boolean =>
  */
 export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
+const WORKER_SUFFIX = '/worker';
+
+/** The address of the worker on a port. A scribe that shares the port has plain `host:port`; a worker alone answers to both. */
+export const workerAt = (address: string): string => hostAndPort(address) + WORKER_SUFFIX;
+
+export const namesWorker = (address: string): boolean => address.endsWith(WORKER_SUFFIX);
+
+/** Undoes `workerAt`. */
+export const hostAndPort = (address: string): string =>
+  namesWorker(address) ? address.slice(0, -WORKER_SUFFIX.length) : address;
+
 /**
  * Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address.
  * @example const { host, port } = splitAddress('[::1]:6379');
@@ -30,5 +41,5 @@ export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host =
  */
 export function splitAddress(value: string): { readonly host: string; readonly port: number } {
   const split = value.lastIndexOf(':');
-  return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(value.slice(split + 1)) };
+  return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(hostAndPort(value).slice(split + 1)) };
 }

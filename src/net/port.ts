@@ -1,6 +1,6 @@
 /** A port with a limited number of connections, and with TLS if the server has credentials. */
 
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
@@ -9,18 +9,28 @@ import { FULL_PORT, RECURRING_MILLIS } from '../base/troubles/kinds.ts';
 import type { Troubles } from '../base/troubles/troubles.ts';
 import { addressOf } from './address.ts';
 import { enterSocket, socketLimiter } from './connection-limiter.ts';
+import { isNativeHello, isTls, peek } from './first-bytes.ts';
 import { endGently } from './lingering-close.ts';
 import { listen } from './listen.ts';
 import type { Security } from './security.ts';
+import type { PortShare } from './shared-port.ts';
 import type { CertifiedName } from './tls/certified-name.ts';
 import type { Credentials } from './tls/credentials.ts';
 import { explainTls } from './tls/explain.ts';
-import { isNativeHello, NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
+import { NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
 
+/** What `openPort` takes. */
 export interface PortOptions {
+  /** The address to listen on. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
+  /**
+   * Where the connections come from, if `host` and `port` are those of a shared port.
+   * @internal
+   */
+  readonly share?: PortShare | undefined;
+  /** Whether connections need TLS, and with which certificate. */
   readonly security: Security;
   /**
    * Whether a caller without a certificate is accepted over TLS.
@@ -71,8 +81,11 @@ export interface PortOptions {
   readonly troubles?: Pick<Troubles, 'report'> | undefined;
 }
 
+/** A listening port, as `openPort` returns it. */
 export interface Port {
+  /** The address that it listens on. */
   readonly host: string;
+  /** Its number, also if the system has chosen it. */
   readonly port: number;
   /** Marks a connection as known. It then keeps its place. */
   admit(socket: Socket): void;
@@ -92,8 +105,6 @@ const HANDSHAKE_MILLIS = 5000;
  * sends heartbeats too.
  */
 const MAX_HANDSHAKES = 128;
-/** The first byte of a TLS handshake. No protocol of this project begins with it. */
-const TLS_HANDSHAKE = 0x16;
 const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
 /** These say that somebody went away during the handshake, such as a program that probes ports. */
 const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
@@ -114,7 +125,8 @@ export async function openPort(options: PortOptions): Promise<Port> {
   });
   const secure = credentials === null ? null : new SecurePort(credentials, options, () => limiter.admitted >= capacity);
   const below = (socket: Socket): Socket => secure?.below(socket) ?? socket;
-  const server: Server = createServer({ allowHalfOpen: true }, (socket) => {
+  const { port, close } = await acceptAt(options, (socket) => {
+    if (secure === null && options.share !== undefined) socket.resume();
     if (enterSocket(limiter, socket)) {
       if (secure === null) options.connected(socket, null);
       else secure.accept(socket);
@@ -124,7 +136,6 @@ export async function openPort(options: PortOptions): Promise<Port> {
     if (options.full === undefined || secure !== null) socket.destroy();
     else options.full(socket);
   });
-  const port = await listen(server, host, options.port);
   return {
     host,
     port,
@@ -132,12 +143,23 @@ export async function openPort(options: PortOptions): Promise<Port> {
       if (secure === null || secure.hasPlaceFor(below(socket))) limiter.admit(below(socket));
     },
     dismiss: (socket) => limiter.dismiss(below(socket)),
-    close: () =>
-      new Promise((resolve) => {
-        limiter.close();
-        secure?.close();
-        server.close(() => resolve());
-      }),
+    close() {
+      limiter.close();
+      secure?.close();
+      return close();
+    },
+  };
+}
+
+async function acceptAt(
+  { host, port, share }: PortOptions,
+  accept: (socket: Socket) => void,
+): Promise<Pick<Port, 'port' | 'close'>> {
+  if (share !== undefined) return { port, close: share.attach(accept) };
+  const server = createServer({ allowHalfOpen: true }, accept);
+  return {
+    port: await listen(server, host, port),
+    close: () => new Promise((resolve) => server.close(() => resolve())),
   };
 }
 
@@ -190,25 +212,14 @@ class SecurePort {
       this.#shakeHands(socket);
       return;
     }
-    const leave = (): void => void socket.destroy();
-    socket.once('end', leave);
-    socket.setTimeout(HANDSHAKE_MILLIS, leave);
-    let first: Buffer = Buffer.alloc(0);
-    const choose = (more: Buffer): void => {
-      first = Buffer.concat([first, more]);
-      const isSecure = first[0] === TLS_HANDSHAKE;
-      const isNative = isSecure && this.#options.connectedNatively !== undefined && isNativeHello(first);
-      if (isNative === undefined) return;
-      socket.off('data', choose).off('end', leave);
-      socket.setTimeout(0, leave);
-      socket.pause();
-      socket.unshift(first);
+    const mayBeNative = this.#options.connectedNatively !== undefined;
+    const asksForNative = (first: Buffer): boolean | undefined => mayBeNative && isTls(first) && isNativeHello(first);
+    peek(socket, asksForNative, (isNative, first) => {
       if (isNative) this.#shakeHandsNatively(socket);
-      else if (isSecure) this.#shakeHands(socket);
+      else if (isTls(first)) this.#shakeHands(socket);
       else if (this.#credentials.isOptional) this.#acceptPlain(socket);
       else this.#turnAway(socket, badCertificate('it came without TLS, and the server wants a certificate'));
-    };
-    socket.on('data', choose);
+    });
   }
 
   #shakeHandsNatively(below: Socket): void {

@@ -60,7 +60,9 @@ export function mayBeOld(): boolean {
   return turnsLeft > 0;
 }
 
+/** What is told of a connection's input. */
 export interface RequestHandlers {
+  /** Gets the next bytes, which may end within a request. */
   received(bytes: Buffer): void;
   /** The client sends no more. It may still read: TCP does not tell. */
   ended(): void;

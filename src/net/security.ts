@@ -4,6 +4,7 @@ import { type Logger, silentLogger } from '../base/log.ts';
 import { OBJECT, rule, TEXT } from '../base/options.ts';
 import { Credentials } from './tls/credentials.ts';
 
+/** How a process proves who it is, and whether it may do without TLS. */
 export interface Security {
   /** Null: connections are neither encrypted nor authenticated. */
   readonly credentials: Credentials | null;
@@ -18,10 +19,12 @@ export interface Security {
   readonly isApplication?: boolean;
 }
 
+/** No TLS, so only loopback addresses are allowed. */
 export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };
 
 /** What it takes to reach the servers of a cluster. */
 export interface Access {
+  /** Servers of any other cluster are refused. */
   readonly clusterId: string;
   /** Default: links without TLS. */
   readonly security?: Security | undefined;

@@ -1,16 +1,22 @@
 /** Opens and closes the journal that the numbered logs of one directory share. */
+import { mkdir, realpath } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
+import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './checkpoints.ts';
+import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
+  DURABLE_LOG_OWNER,
   type DurableLogOptions,
   type JournalOptions,
   type JournalStats,
   type RecoveryReport,
   WRITE_RULES,
 } from './journal-types.ts';
+import { ReadOnlyLog } from './read-only-log.ts';
 import { retry } from './retry.ts';
-import { LogCountLimit, Sublog } from './sublog.ts';
+import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
 /** What a `DurableLog` has written since it was opened, and what its disk can do. */
@@ -19,11 +25,9 @@ export interface DurableLogStats extends JournalStats {
   readonly pendingBytes: number;
 }
 
-/** Owner name stored in the files of a `DurableLog`. Files of another owner, such as a scribe, are refused. */
-const OWNER = 'durable-log';
 const MEBIBYTE = 1024 * 1024;
-const SUBLOG = integer(0);
 
+const checkReadOnlyOptions = optionsCheck<Pick<DurableLogOptions, 'directory'>>({ directory: required(TEXT) });
 const checkOptions = optionsCheck<DurableLogOptions>({
   ...WRITE_RULES,
   directory: required(TEXT),
@@ -52,7 +56,7 @@ export class DurableLog extends Sublog {
   #closing: Promise<void> | null = null;
 
   private constructor(journal: Journal, commit: TickCommit, sublogs: Map<number, Sublog>) {
-    const logLimit = new LogCountLimit(journal.sublogs().length);
+    const logLimit = new LogCountLimit(journal.sublogs());
     super(0, journal, commit, logLimit);
     this.report = journal.report;
     this.#journal = journal;
@@ -74,9 +78,10 @@ export class DurableLog extends Sublog {
     const sublogs = new Map<number, Sublog>();
     const journalOptions: JournalOptions = {
       ...rest,
-      identity: { scribeId: OWNER },
+      identity: { scribeId: DURABLE_LOG_OWNER },
       // Twice the user's limit leaves room for headers, which the journal also counts as bytes waiting for the disk.
       maxPendingBytes: maxPendingBytes * 2,
+      onDamage: (range) => rest.onDamage?.(asUserSees(range)),
       onDurable: (ticket) => commit.durable(ticket),
       onBlockedOnSpace: (shortage) => commit.strand(shortage),
       onFailure: (error) => {
@@ -85,31 +90,45 @@ export class DurableLog extends Sublog {
       },
     };
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
+    const hidden = journal.sublogs().filter(isHidden);
+    await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
     return new DurableLog(journal, commit, sublogs);
   }
 
   /**
-   * The log with this number, 0 or higher. Its first append creates it. An emptied log still counts towards the limit
-   * of 65,536, so reuse emptied logs.
+   * Reads a directory, also while another process writes there. Takes no lock and changes no byte. The result has all that was
+   * acknowledged before this call, and only what is durable.
+   * @example await using log = await DurableLog.openReadOnly({ directory: './orders' });
+   * @throws BAD_OPTION, NOT_FORMATTED, WRONG_IDENTITY, CORRUPT, UNCERTAIN_TAIL, UNSUPPORTED_FORMAT, IO_ERROR; OVERLOADED if the
+   * writer replaces segments faster than they can be read.
+   */
+  static async openReadOnly(options: Pick<DurableLogOptions, 'directory'>): Promise<ReadOnlyLog> {
+    checkReadOnlyOptions(options);
+    return retry(() => ReadOnlyLog.open(options.directory));
+  }
+
+  /**
+   * The log with this number, from 0 to 2^52 - 1. Its first append creates it. An emptied log still counts towards the limit
+   * of 65,536, so reuse emptied logs. A log with a checkpoint counts twice.
    * @example await log.sublog(7).append(Buffer.from('order 1'));
    * @throws BAD_OPTION.
    */
   sublog(number: number): Sublog {
     const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
-    checkArgument('number', number, SUBLOG);
+    checkArgument('number', number, LOG_NUMBER);
     const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit);
     this.#sublogs.set(number, sublog);
     return sublog;
   }
 
   /**
-   * Numbers of all logs that have ever had an entry, in ascending order. Emptied logs are included.
+   * Numbers of all logs in ascending order, including those whose entries were all dropped.
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
    * @throws Never.
    */
   sublogs(): number[] {
-    return this.#journal.sublogs();
+    return visibleLogs(this.#journal.sublogs());
   }
 
   /**
@@ -145,6 +164,17 @@ export class DurableLog extends Sublog {
   }
 }
 
+/** Syncs all parents, not only new ones: a process may have made them, and ended before it synced them. */
+async function makeParents(directory: string): Promise<void> {
+  const { syncFolderIfSupported } = await import('./blobs/new-file.ts');
+  await mkdir(dirname(directory), { recursive: true, mode: 0o750 });
+  for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {
+    await syncFolderIfSupported(dirname(path)).catch((error: unknown) => {
+      if (!['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error))) throw error;
+    });
+  }
+}
+
 async function openOrCreate(options: JournalOptions): Promise<Journal> {
   try {
     return await Journal.open(options);
@@ -152,9 +182,11 @@ async function openOrCreate(options: JournalOptions): Promise<Journal> {
     if (!isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
   }
   const { directory, segmentBytes, allowBuffered } = options;
+  await making(directory, makeParents(directory));
   await Journal.format({
     directory,
-    identity: { scribeId: OWNER },
+    identity: { scribeId: DURABLE_LOG_OWNER },
+    startsSmall: true,
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(allowBuffered === undefined ? {} : { allowBuffered }),
   });

@@ -2,7 +2,8 @@
 
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
-import type { ScriptoriumError } from '../base/errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
+import { asUserSees, checkpointSublog, isHidden, storedCheckpoint } from './checkpoints.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -12,6 +13,7 @@ import type {
   JournalIdentity,
   RecoveryReport,
 } from './journal-types.ts';
+import { DURABLE_LOG_OWNER } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
 
@@ -29,6 +31,7 @@ export interface InspectReport {
   readonly report: RecoveryReport;
   /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
   readonly damage: readonly DamagedRange[];
+  /** `torn`: opening drops unfinished writes, which were never acknowledged. `refused`: see `failure`. */
   readonly verdict: 'clean' | 'torn' | 'refused';
   /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */
   readonly failure: { readonly error: ScriptoriumError; readonly file?: string; readonly offset?: number } | null;
@@ -44,7 +47,26 @@ export function inspectDirectory(directory: string, maxBlocks = 100): Promise<In
   return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
 }
 
-function toReport({ failure, ...found }: NativeInspection): InspectReport {
+function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
+  const checkpoints = new Map(
+    logs.filter(({ sublog }) => isHidden(sublog)).map((log) => [log.sublog, storedCheckpoint(log)]),
+  );
+  return logs
+    .filter(({ sublog }) => !isHidden(sublog))
+    .map(({ value, ...log }) => {
+      const checkpoint = checkpoints.get(checkpointSublog(log.sublog));
+      return checkpoint ? { ...log, checkpointBytes: checkpoint.bytes } : log;
+    });
+}
+
+const toCut = ({ keeps, loses, ...place }: Cut): Cut => ({
+  ...place,
+  keeps: keeps.filter(({ sublog }) => !isHidden(sublog)),
+  loses: { ...loses, batches: loses.batches.map(asUserSees) },
+});
+
+function toReport({ failure, ...native }: NativeInspection): InspectReport {
+  const found = { ...native, logs: toLogs(native.logs), damage: native.damage.map(asUserSees) };
   if (failure === null) return { ...found, verdict: found.report.tail, failure: null };
   const { file, offset } = failure;
   const error = toScriptoriumError(failure) as ScriptoriumError;
@@ -70,18 +92,29 @@ export interface RepairPlan extends InspectReport {
 export function planRepair(directory: string): Promise<RepairPlan> {
   return promising(async () => {
     const { headers, cut, ...found } = await addon().planRepair(directory);
-    return { ...toReport(found), headers, cut };
+    return { ...toReport(found), headers, cut: cut && toCut(cut) };
   });
 }
 
 /**
  * Restores damaged segment headers. If `cut` is not null, also removes the log data after it, which may include
- * acknowledged entries and votes: see `loses` in the plan first. The removed data is kept in files named
+ * acknowledged entries: see `loses` in the plan first. The removed data is kept in files named
  * `….log.corrupt`.
  * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
- * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR.
+ * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a scribe.
  */
-export function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+export async function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+  const owner = cut === null ? undefined : (await inspectDirectory(directory, 1)).identity?.scribeId;
+  if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairAnyDirectory(directory, cut);
+  throw new ScriptoriumError(
+    'WRONG_IDENTITY',
+    `${directory} is of scribe ${owner}, which would vote without what it has acknowledged; nothing was cut. Give it an ` +
+      'empty directory, or if this is the only copy, use `scriptorium repair`',
+  );
+}
+
+/** Also cuts the log of a scribe. That is for an operator to decide, who has seen the plan. */
+export function repairAnyDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
   return promising(() => afterLateWrites(() => addon().repair(directory, cut)));
 }
 

@@ -9,6 +9,11 @@ export type * from '../base/addon/values.ts';
 /** Number of the cluster's replicated log. A journal can hold several logs, called sublogs, each with a number. */
 export const CLUSTER_SUBLOG = 0;
 
+/** The Raft term in every entry of a local log. Always 1, because a local log has a single writer and no elections. */
+export const TERM = 1;
+/** Owner name stored in the files of a `DurableLog`. Files of another owner, such as a scribe, are refused. */
+export const DURABLE_LOG_OWNER = 'durable-log';
+
 export interface FormatOptions {
   /** Directory to format. It must be absent or empty, and its parent must exist. */
   readonly directory: string;
@@ -16,6 +21,8 @@ export interface FormatOptions {
   readonly identity: Pick<JournalIdentity, 'scribeId'> & Partial<JournalIdentity>;
   /** Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB. Default 64 MiB. */
   readonly segmentBytes?: number;
+  /** Make the first segment smaller than 1 MiB. It then has little space for votes on a full disk. Default false. */
+  readonly startsSmall?: boolean;
   /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
   readonly allowBuffered?: boolean;
   /** Encoded batches of log entries that the new journal contains from the start. Default: none. */
@@ -71,16 +78,16 @@ export const WRITE_RULES: Rules<WriteOptions> = {
 
 /** Options of `DurableLog.open`. */
 export interface DurableLogOptions extends WriteOptions {
-  /** The directory of the log. Its parent must exist. */
+  /** The directory of the log. */
   readonly directory: string;
   /**
-   * Create the log if the directory is absent or empty, instead of rejecting with NOT_FORMATTED.
+   * Create the log, and any missing parents, if the directory is absent or empty, instead of rejecting with NOT_FORMATTED.
    * @defaultValue false
    */
   readonly create?: boolean;
   /**
-   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB.
-   * @defaultValue the size of the newest segment; 64 MiB in a new log
+   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. The very first has less than 1 MiB.
+   * @defaultValue the size that was used last; 64 MiB in a new log
    */
   readonly segmentBytes?: number;
   /**

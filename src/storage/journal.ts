@@ -14,6 +14,7 @@ import { ScriptoriumError } from '../base/errors.ts';
 import type { FastPathGrant, FastPathProgress } from '../core/effects.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
+  Change,
   DamagedRange,
   FormatOptions,
   HardState,
@@ -50,9 +51,8 @@ export class Journal {
 
   /** Rejects with NOT_EMPTY if the directory has files, except those of an interrupted `format`. */
   static format(options: FormatOptions): Promise<void> {
-    const { directory, identity, segmentBytes, allowBuffered, genesis, hardState } = options;
-    const native = { directory, ...identity, segmentBytes, allowBuffered, genesis: genesis ?? [], hardState };
-    return promising(() => addon().format(native));
+    const { identity, genesis = [], ...rest } = options;
+    return promising(() => addon().format({ ...rest, ...identity, genesis }));
   }
 
   /**
@@ -167,6 +167,11 @@ export class Journal {
     return this.#written(calling(() => this.#native.truncatePrefix(sublog, index, term)));
   }
 
+  /** Makes all changes or none, also across a crash. Each is for another log. At most one has a batch, and one a value. */
+  apply(...changes: Change[]): number {
+    return this.#written(calling(() => this.#native.apply(...changes)));
+  }
+
   /** Saves the commit index that the leader reported. After a restart, `sublog(…).commitHint` returns this index. */
   saveCommitHint(sublog: number, hint: IndexTerm): number {
     return this.#written(calling(() => this.#native.saveCommitHint(sublog, hint.index, hint.term)));
@@ -179,6 +184,11 @@ export class Journal {
    */
   read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
     return promising(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
+  }
+
+  /** Like `read`, but the last batch holds `lastIndex`, and earlier ones come before it if they fit. */
+  readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array> {
+    return promising(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
   }
 
   /** Like `read`, with the stub of each bulk batch in its place. The disk reads no more than that. */

@@ -1,16 +1,35 @@
-/** Appends to one numbered log of a directory, and reads it. */
+/** Changes one numbered log of a directory, and follows it. */
 import { types } from 'node:util';
-import { ScriptoriumError } from '../base/errors.ts';
-import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
-import { BATCH_HEADER_BYTES, BatchCursor } from '../wire/batch/batch.ts';
+import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
+import {
+  checkpointSublog,
+  dropThrough,
+  dropUnfinished,
+  type StoredCheckpoint,
+  switchTo,
+  writePieces,
+} from './checkpoints.ts';
 import type { Journal } from './journal.ts';
-import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
+import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
+import { CutWatch, LogState } from './log-state.ts';
+import type { Appender, AttachedValue, TickCommit } from './tick-commit.ts';
+
+/** Options of `truncateSuffix`, and of appends. */
+export interface ValueOptions {
+  /**
+   * Replaces the log's value in the same step: after a crash both have happened, or neither. See `setValue` for the limits.
+   * @defaultValue the value stays
+   */
+  readonly value?: Uint8Array;
+}
 
 /** Options of `append`, `appendBatch` and `appendEncoded`. */
-export interface AppendOptions {
+export interface AppendOptions extends ValueOptions {
   /**
    * Appends only if the entry, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
    * `nextIndex` in the error. So of several callers that decide by what they have read, only the first one succeeds.
@@ -24,22 +43,13 @@ export interface AppendOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Options of `read`. */
-export interface ReadOptions {
+/** Options of `follow`. */
+export interface FollowOptions {
   /**
    * Index of the first entry that is wanted.
    * @defaultValue `firstIndex`
    */
   readonly from?: number;
-  /**
-   * Maximum number of entries.
-   * @defaultValue all
-   */
-  readonly limit?: number;
-}
-
-/** Options of `follow`. */
-export interface FollowOptions extends Pick<ReadOptions, 'from'> {
   /**
    * Ends the iteration, without an error.
    * @defaultValue none
@@ -47,8 +57,17 @@ export interface FollowOptions extends Pick<ReadOptions, 'from'> {
   readonly signal?: AbortSignal;
 }
 
-const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL });
-const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1) });
+const BYTES = rule('a Uint8Array', types.isUint8Array);
+const PIECES = rule(
+  'an iterable or a stream of Uint8Arrays, such as [bytes]',
+  (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    !types.isUint8Array(value) &&
+    (Symbol.iterator in value || Symbol.asyncIterator in value),
+);
+const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
+const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
 
@@ -61,70 +80,20 @@ const MAX_LOGS = 65_536;
  * shared disk write, so only the append to the new log fails.
  */
 export class LogCountLimit {
-  #taken: number;
+  readonly #taken: Set<number>;
 
-  constructor(taken: number) {
-    this.#taken = taken;
+  constructor(taken: readonly number[]) {
+    this.#taken = new Set(taken);
   }
 
-  take(sublog: number): ScriptoriumError | null {
-    if (this.#taken >= MAX_LOGS) {
-      return new ScriptoriumError(
+  take(sublog: number): void {
+    if (this.#taken.size >= MAX_LOGS && !this.#taken.has(sublog)) {
+      throw new ScriptoriumError(
         'TOO_MANY_LOGS',
-        `no place for log ${sublog}: the directory has ${MAX_LOGS} logs; append to one that was emptied, or use another directory`,
+        `the directory has ${MAX_LOGS} logs and checkpoints; append to a log that was emptied, or use another directory`,
       );
     }
-    this.#taken += 1;
-    return null;
-  }
-}
-
-/** What `read` and `follow` yield. */
-export interface LogEntry {
-  readonly index: number;
-  /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
-  readonly bytes: Uint8Array;
-}
-
-export interface ReadSource {
-  lastIndex(): number;
-  /** The error with which the log refuses appends; null while the log accepts appends. */
-  refusal(): ScriptoriumError | null;
-  grown(signal: AbortSignal | undefined): Promise<void>;
-  readBatches(fromIndex: number, maxBytes: number): Promise<Uint8Array>;
-}
-
-const FIRST_CHUNK_BYTES = 64 * 1024;
-const MAX_CHUNK_BYTES = 1024 * 1024;
-
-/**
- * Reads durable entries in chunks, which grow: one entry is read quickly, and so is a whole log. Yields the entries `from`
- * to `last`. If `last` is null, waits for more until an abort, or until the log is closed.
- */
-async function* readLog(
-  source: ReadSource,
-  from: number,
-  last: number | null,
-  signal?: AbortSignal,
-): AsyncGenerator<LogEntry, void, undefined> {
-  let next = from;
-  let chunkBytes = FIRST_CHUNK_BYTES;
-  while ((last === null || next <= last) && !signal?.aborted) {
-    const refusal = source.refusal();
-    if (last === null && refusal?.code === 'CLOSED') return;
-    if (next > source.lastIndex()) {
-      if (refusal !== null) throw refusal;
-      await source.grown(signal);
-      continue;
-    }
-    const cursor = new BatchCursor(await source.readBatches(next, chunkBytes));
-    chunkBytes = Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
-    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) {
-      if (cursor.index < next) continue;
-      if ((last !== null && cursor.index > last) || signal?.aborted) return;
-      yield { index: cursor.index, bytes };
-      next = cursor.index + 1;
-    }
+    this.#taken.add(sublog);
   }
 }
 
@@ -164,46 +133,39 @@ function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Pro
   });
 }
 
-/** One numbered log of a `DurableLog`. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
-export class Sublog {
-  readonly #sublog: number;
+/** One numbered log of a `DurableLog`. Changes take effect in the order of the calls, whether or not they are awaited. */
+export class Sublog extends LogReader {
+  readonly #log: LogState;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
-  #durableIndex: number;
-  #startIndex: number;
-  #placed: boolean;
+  /** For each cut that is not durable yet, oldest first: the last index that it and all later cuts have left. */
+  readonly #keptByCuts: number[] = [];
+  #durableFirstIndex: number;
+  #placed = false;
+  #isSavingCheckpoint = false;
 
   /** @internal */
   constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
-    const { logStart, tail } = journal.sublog(sublog);
-    this.#sublog = sublog;
+    const log = new LogState(journal, sublog);
+    super(log);
+    this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#placed = tail.index > 0;
-    this.#durableIndex = tail.index;
-    this.#startIndex = logStart.index;
+    this.#durableFirstIndex = log.firstIndex;
     this.#appender = {
       sublog,
-      nextIndex: tail.index + 1,
+      nextIndex: log.lastIndex + 1,
       durableThrough: (index) => {
-        this.#durableIndex = index;
+        // An append that was cut off on its way to the disk must not become visible.
+        const kept = this.#keptByCuts.length === 0 ? index : Math.min(index, this.#keptByCuts[0]!);
+        if (kept > log.lastIndex) log.lastIndex = kept;
         this.#readers.wake();
       },
     };
-  }
-
-  /** Index of the oldest entry that was not dropped; if there is none, of the next one. */
-  get firstIndex(): number {
-    return this.#startIndex + 1;
-  }
-
-  /** Index of the last durable entry, or `firstIndex - 1` if the log has no entry. */
-  get lastIndex(): number {
-    return this.#durableIndex;
   }
 
   /**
@@ -221,7 +183,7 @@ export class Sublog {
     } catch (refusal) {
       return Promise.reject(refusal); // not an async function, which would cost every append a second promise
     }
-    return orAborted(this.#commit.append(this.#appender, bytes), options?.signal);
+    return orAborted(this.#commit.append(this.#appender, bytes, this.#attach(options)), options?.signal);
   }
 
   /**
@@ -240,7 +202,10 @@ export class Sublog {
     for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.length;
     if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
     this.#takePlace();
-    const last = await orAborted(this.#commit.appendBatch(this.#appender, entries, bytes), options?.signal);
+    const last = await orAborted(
+      this.#commit.appendBatch(this.#appender, entries, bytes, this.#attach(options)),
+      options?.signal,
+    );
     return last - entries.length + 1;
   }
 
@@ -256,62 +221,163 @@ export class Sublog {
     const count = countEncoded(records);
     this.#checkConditions(options);
     this.#takePlace();
-    const last = await orAborted(this.#commit.appendSection(this.#appender, records, count), options?.signal);
+    const last = await orAborted(
+      this.#commit.appendSection(this.#appender, records, count, this.#attach(options)),
+      options?.signal,
+    );
     return last - count + 1;
   }
 
   /**
-   * Yields entries in order, up to the one that is last at the time of the call.
-   * @example for await (const { index, bytes } of log.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if `from` was dropped; CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   * Replaces the log's value without an append, and resolves when that is durable. A value has at most 1 KiB, and those of
+   * a directory 2 MiB together. An empty one removes it.
+   * @example await log.setValue(Buffer.from('term 3'));
+   * @throws TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
-    checkReadOptions(options);
-    const { from = this.firstIndex, limit = Number.POSITIVE_INFINITY } = options;
-    return readLog(this.#source(), from, Math.min(this.#durableIndex, from + limit - 1));
+  async setValue(value: Uint8Array): Promise<void> {
+    checkArgument('value', value, BYTES);
+    this.#takePlace();
+    await this.#commit.apply([{ sublog: this.#log.sublog, value }], this.#attach({ value })?.onDurable);
   }
 
   /**
    * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped; CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   * @throws RANGE_GONE if the next entry was dropped, or, with `nextIndex`, if an earlier one was cut off; CORRUPT, IO_ERROR,
+   * JOURNAL_FAILED, BAD_OPTION.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
-    return readLog(this.#source(), options.from ?? this.firstIndex, null, options.signal);
-  }
-
-  #source(): ReadSource {
-    return {
-      lastIndex: () => this.#durableIndex,
-      refusal: () => this.#commit.refusal,
-      grown: (signal) => this.#readers.wait(signal),
-      readBatches: (fromIndex, maxBytes) => this.#journal.read(this.#sublog, fromIndex, maxBytes),
-    };
+    const { from = this.firstIndex, signal } = options;
+    const commit = this.#commit;
+    return readForwards(this.#log, new CutWatch(this.#log), from, Number.POSITIVE_INFINITY, {
+      isOver: () => signal?.aborted === true || commit.refusal?.code === 'CLOSED',
+      changed: () => (commit.refusal === null ? this.#readers.wait(signal) : Promise.reject(commit.refusal)),
+    });
   }
 
   /**
    * Drops the entries up to and including `index`, and resolves when that is durable. Frees whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
-   * @throws BEYOND_TAIL if `index` is above `lastIndex`; NO_SPACE, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's checkpoint;
+   * NO_SPACE, JOURNAL_FAILED, CLOSED.
    */
   async truncatePrefix(index: number): Promise<void> {
     checkArgument('index', index, LAST_DROPPED);
-    if (index > this.#durableIndex) {
-      throw new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last durable one, ${this.#durableIndex}`);
-    }
+    const log = this.#log;
+    if (index > log.lastIndex) throw beyondTail(index, log.lastIndex);
     if (this.#commit.refusal !== null) throw this.#commit.refusal;
-    if (index <= this.#startIndex) return;
-    // Pass earlier appends to the journal before the truncation, to keep the order of the calls.
+    if (index < this.#durableFirstIndex) return;
+    if (index >= log.firstIndex && log.checkpoint !== null) {
+      const message = `the checkpoint needs the entries from ${log.firstIndex} on; drop them with saveCheckpoint`;
+      throw new ScriptoriumError('BAD_OPTION', message);
+    }
+    await this.#dropThrough(Math.max(index, log.firstIndex - 1));
+  }
+
+  /**
+   * Cuts off the entry `index` and all later ones, even inside a batch, and resolves when that is durable. The next append
+   * gets `index`, and need not wait. Earlier appends that are still on their way are cut too, and resolve all the same.
+   * @example await log.truncateSuffix(101); // lastIndex is now 100
+   * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above that of the next append; TOO_LARGE,
+   * NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   */
+  async truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
+    checkArgument('index', index, INDEX);
+    checkValueOptions(options);
     this.#commit.submit();
-    const ticket = this.#journal.truncatePrefix(this.#sublog, index, TERM);
-    this.#startIndex = index;
-    await this.#commit.whenDurable(ticket);
+    const { sublog, nextIndex } = this.#appender;
+    if (index > nextIndex) throw beyondTail(index, nextIndex - 1);
+    this.#takePlace();
+    const attached = this.#attach(options);
+    const kept = this.#keptByCuts;
+    const durable = this.#commit.apply([{ sublog, truncateFrom: index, value: attached?.value }], () => {
+      kept.shift();
+      attached?.onDurable();
+    });
+    kept.push(index - 1);
+    for (let at = kept.length - 2; at >= 0 && kept[at]! >= index; at -= 1) kept[at] = index - 1;
+    this.#appender.nextIndex = index;
+    if (index < nextIndex) this.#log.cut(index);
+    this.#readers.wake();
+    await durable;
+  }
+
+  /**
+   * Streams `pieces`, the state after the entry `index`, to the disk while appends go on. Then it replaces the former
+   * checkpoint and drops the entries through `index` in one atomic step, and resolves when that is durable. The pieces are read
+   * back as they were given, but one above 1 MiB in parts. A log without entries takes any higher `index`, and goes on after it.
+   * @example await log.saveCheckpoint(log.lastIndex, [Buffer.from('3 orders')]);
+   * @throws What `pieces` throws; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if that entry is cut off or the next
+   * one dropped; OVERLOADED while this log saves another; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   */
+  async saveCheckpoint(index: number, pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
+    checkArgument('index', index, LAST_DROPPED);
+    checkArgument('pieces', pieces, PIECES);
+    if (this.#isSavingCheckpoint)
+      throw new ScriptoriumError('OVERLOADED', 'this log is saving another checkpoint; await that first');
+    const cuts = new CutWatch(this.#log);
+    const hidden = checkpointSublog(this.#log.sublog);
+    this.#checkCheckpoint(index, cuts);
+    this.#takePlace();
+    this.#logLimit.take(hidden);
+    this.#isSavingCheckpoint = true;
+    try {
+      const stored = await writePieces(hidden, this.#journal.sublog(hidden).tail.index + 1, pieces, (batch) => {
+        this.#checkCheckpoint(index, cuts);
+        return this.#commit.apply([{ sublog: hidden, batch }]);
+      });
+      this.#checkCheckpoint(index, cuts);
+      await this.#dropThrough(index, stored);
+    } catch (error) {
+      void discardUnfinished(this.#journal, this.#commit, hidden);
+      throw error;
+    } finally {
+      this.#isSavingCheckpoint = false;
+    }
+  }
+
+  #checkCheckpoint(index: number, cuts: CutWatch): void {
+    const { firstIndex, lastIndex } = this.#log;
+    cuts.catchUp(index);
+    if (index > lastIndex && this.#appender.nextIndex > firstIndex) throw beyondTail(index, lastIndex);
+    if (index < firstIndex - 1)
+      throw new ScriptoriumError(
+        'RANGE_GONE',
+        `a checkpoint at ${index} would leave a gap: the log begins with ${firstIndex}`,
+      );
+  }
+
+  #dropThrough(index: number, checkpoint?: StoredCheckpoint): Promise<void> {
+    const log = this.#log;
+    const changes = [dropThrough(log.sublog, index)];
+    if (checkpoint !== undefined) changes.push(switchTo(checkpointSublog(log.sublog), checkpoint));
+    const durable = this.#commit.apply(changes, () => {
+      this.#durableFirstIndex = index + 1;
+    });
+    if (checkpoint !== undefined) log.checkpoint = checkpoint;
+    log.firstIndex = index + 1;
+    if (index > log.lastIndex) {
+      log.lastIndex = index;
+      this.#appender.nextIndex = index + 1;
+      this.#readers.wake();
+    }
+    return durable;
+  }
+
+  #attach(options: ValueOptions | undefined): AttachedValue | undefined {
+    if (options?.value === undefined) return undefined;
+    const value = new Uint8Array(options.value);
+    const onDurable = (): void => {
+      this.#log.value = value;
+    };
+    return { value, onDurable };
   }
 
   #checkConditions(options: AppendOptions | undefined): void {
     if (options === undefined) return;
     checkAppendOptions(options);
+    if (options.value !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
     const { at = nextIndex, signal } = options;
     if (at !== nextIndex)
@@ -322,8 +388,7 @@ export class Sublog {
 
   #takePlace(): void {
     if (this.#placed) return;
-    const refusal = this.#logLimit.take(this.#sublog);
-    if (refusal !== null) throw refusal;
+    this.#logLimit.take(this.#log.sublog);
     this.#placed = true;
   }
 
@@ -335,6 +400,19 @@ export class Sublog {
     this.#readers.wake();
   }
 }
+
+/** Frees the space of an unfinished checkpoint. If the journal cannot do that now, the next checkpoint or opening does. */
+export async function discardUnfinished(journal: Journal, commit: TickCommit, hidden: number): Promise<void> {
+  try {
+    const change = dropUnfinished(hidden, journal.sublog(hidden));
+    if (change !== null) await commit.apply([change]);
+  } catch (error) {
+    if (!isScriptoriumError(error)) throw error;
+  }
+}
+
+const beyondTail = (index: number, lastIndex: number): ScriptoriumError =>
+  new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last one, ${lastIndex}`);
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);

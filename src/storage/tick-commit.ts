@@ -7,7 +7,8 @@ import { ScriptoriumError } from '../base/errors.ts';
 import { MAX_BATCH_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import type { Journal } from './journal.ts';
+import type { Change, Journal } from './journal.ts';
+import { TERM } from './journal-types.ts';
 
 type Resolve = (index: number | Promise<never>) => void;
 
@@ -122,6 +123,8 @@ interface Handed {
   readonly bytes: number;
   /** Callback for records other than appends. It receives null when the record is durable, or an error on failure. */
   settle: ((error: ScriptoriumError | null) => void) | null;
+  /** Called when the records are durable, before any later append resolves, and even if their caller got an error. */
+  readonly onDurable: (() => void) | undefined;
   next: Handed | null;
 }
 
@@ -131,8 +134,12 @@ interface Staged {
   readonly firstIndex: number;
 }
 
-/** The Raft term in every entry of a local log. Always 1, because a local log has a single writer and no elections. */
-export const TERM = 1;
+/** A value that is stored atomically with an append. Call `submit` first: such an append needs a batch of its own. */
+export interface AttachedValue {
+  readonly value: Uint8Array;
+  readonly onDurable: () => void;
+}
+
 /** When this many bytes are collected, the disk write starts before the event loop tick ends, to reduce latency. */
 const SUBMIT_BYTES = 32 * 1024;
 
@@ -165,44 +172,75 @@ export class TickCommit {
     return this.#refusal;
   }
 
-  append(appender: Appender, entry: Uint8Array): Promise<number> {
+  append(appender: Appender, entry: Uint8Array, attached?: AttachedValue): Promise<number> {
     const bytes = ENTRY_HEADER_BYTES + entry.length;
     if (!this.#admits(bytes)) return Promise.reject(this.#whyNot());
     this.#prepare(appender, bytes);
     this.#stage.add(entry);
-    return this.#added(appender, 1, bytes);
+    return this.#added(appender, 1, bytes, attached);
   }
 
   /** Appends all entries to one batch. Resolves with the index of the last entry. `bytes`: total size with headers. */
-  appendBatch(appender: Appender, entries: readonly Uint8Array[], bytes: number): Promise<number> {
+  appendBatch(
+    appender: Appender,
+    entries: readonly Uint8Array[],
+    bytes: number,
+    attached?: AttachedValue,
+  ): Promise<number> {
     if (!this.#admits(bytes)) return Promise.reject(this.#whyNot());
     this.#prepare(appender, bytes);
     for (const entry of entries) this.#stage.add(entry);
-    return this.#added(appender, entries.length, bytes);
+    return this.#added(appender, entries.length, bytes, attached);
   }
 
   /** Appends `count` encoded entries to one batch. Resolves with the index of the last. */
-  appendSection(appender: Appender, section: Uint8Array, count: number): Promise<number> {
+  appendSection(appender: Appender, section: Uint8Array, count: number, attached?: AttachedValue): Promise<number> {
     if (!this.#admits(section.length)) return Promise.reject(this.#whyNot());
     this.#prepare(appender, section.length);
     this.#stage.addSection(section, count);
-    return this.#added(appender, count, section.length);
+    return this.#added(appender, count, section.length, attached);
   }
 
-  whenDurable(ticket: number): Promise<void> {
+  /** Passes `changes` to the journal, behind all earlier appends. Throws at once if they are refused. */
+  apply(changes: readonly Change[], onDurable?: () => void): Promise<void> {
+    if (this.#refusal !== null) throw this.#refusal;
+    this.submit();
+    try {
+      return this.whenDurable(this.#journal().apply(...changes), onDurable);
+    } catch (error) {
+      throw notExecuted(error);
+    }
+  }
+
+  whenDurable(ticket: number, onDurable?: () => void): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: ScriptoriumError | null): void => (error === null ? resolve() : reject(error));
-      this.#track({ ticket, place: 0, bytes: 0, settle, next: null });
+      this.#track({ ticket, place: 0, bytes: 0, settle, onDurable, next: null });
     });
   }
 
-  submit(): void {
+  submit(attached?: AttachedValue): void {
     if (this.#staged.length === 0) return;
     const place = this.#pending.place;
     this.#stage.close();
     try {
-      const ticket = this.#journal().finishAndAppend(this.#stage.bytes, this.#stage.byteLength);
-      this.#track({ ticket, place, bytes: this.#stagedBytes, settle: null, next: null });
+      const { bytes, byteLength } = this.#stage;
+      const ticket =
+        attached === undefined
+          ? this.#journal().finishAndAppend(bytes, byteLength)
+          : this.#journal().apply({
+              sublog: this.#current!.sublog,
+              batch: bytes.subarray(0, byteLength),
+              value: attached.value,
+            });
+      this.#track({
+        ticket,
+        place,
+        bytes: this.#stagedBytes,
+        settle: null,
+        onDurable: attached?.onDurable,
+        next: null,
+      });
     } catch (error) {
       this.#takeBack(error);
     }
@@ -218,6 +256,7 @@ export class TickCommit {
     for (; handed !== null && handed.ticket <= ticket; handed = handed.next) {
       this.#pendingBytes -= handed.bytes;
       this.#pending.resolveBefore(handed.place);
+      handed.onDurable?.();
       handed.settle?.(null);
     }
     this.#oldest = handed;
@@ -268,15 +307,14 @@ export class TickCommit {
     process.nextTick(this.#endOfTurn);
   }
 
-  #added(appender: Appender, count: number, bytes: number): Promise<number> {
+  #added(appender: Appender, count: number, bytes: number, attached: AttachedValue | undefined): Promise<number> {
     appender.nextIndex += count;
     this.#pendingBytes += bytes;
     this.#stagedBytes += bytes;
     const promise = this.#pending.add(appender, appender.nextIndex - 1);
-    if (this.#stage.byteLength >= SUBMIT_BYTES) {
-      this.submit();
-      this.#journal().flush();
-    }
+    const isLarge = this.#stage.byteLength >= SUBMIT_BYTES;
+    if (isLarge || attached !== undefined) this.submit(attached);
+    if (isLarge) this.#journal().flush();
     return promise;
   }
 

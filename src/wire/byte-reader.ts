@@ -50,23 +50,28 @@ export class ByteReader {
     this.#offset = start;
   }
 
+  /** True if all bytes were read. */
   get isAtEnd(): boolean {
     return this.#offset === this.#end;
   }
 
+  /** Where the next field begins. */
   get offset(): number {
     return this.#offset;
   }
 
+  /** An unsigned integer of one byte. */
   u8(): number {
     return this.#bytes[this.#advance(1)]!;
   }
 
+  /** An unsigned integer of two bytes. */
   u16(): number {
     const offset = this.#advance(2);
     return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);
   }
 
+  /** An unsigned integer of four bytes. */
   u32(): number {
     return u32At(this.#bytes, this.#advance(4));
   }
@@ -88,6 +93,7 @@ export class ByteReader {
     return value === 1;
   }
 
+  /** An id of 16 bytes, as 32 hex digits. */
   hex128(): string {
     const offset = this.#advance(16);
     let same = 0;
@@ -116,6 +122,7 @@ export class ByteReader {
     return text;
   }
 
+  /** The next `length` bytes. */
   raw(length: number): Uint8Array {
     return this.#buffer(length);
   }
@@ -125,6 +132,7 @@ export class ByteReader {
     return this.#advance(length);
   }
 
+  /** All bytes that are left. */
   rest(): Uint8Array {
     return this.raw(this.#end - this.#offset);
   }

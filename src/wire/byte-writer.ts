@@ -44,31 +44,37 @@ export class ByteWriter {
     this.#bytes = typeof memory === 'number' ? Buffer.allocUnsafe(memory) : memory;
   }
 
+  /** How many bytes were written. */
   get length(): number {
     return this.#length;
   }
 
+  /** An unsigned integer in one byte. */
   u8(value: number): void {
     const offset = this.#advance(1);
     this.#bytes[offset] = within(value, 0xff);
   }
 
+  /** An unsigned integer in two bytes. */
   u16(value: number): void {
     const offset = this.#advance(2);
     this.#bytes[offset] = within(value, 0xffff);
     this.#bytes[offset + 1] = value >>> 8;
   }
 
+  /** An unsigned integer in four bytes. */
   u32(value: number): void {
     const offset = this.#advance(4);
     putU32(this.#bytes, offset, within(value, 0xffff_ffff));
   }
 
+  /** An unsigned integer below 2^53 in eight bytes. */
   u64(value: number): void {
     const offset = this.#advance(8);
     putU64(this.#bytes, offset, value);
   }
 
+  /** An id of 32 hex digits in 16 bytes. */
   hex128(value: string): void {
     if (value !== lastId.hex) {
       const bytes = Buffer.alloc(16);
@@ -88,6 +94,7 @@ export class ByteWriter {
     this.raw(encoded.subarray(0, end));
   }
 
+  /** Up to 255 characters, after one byte for their number. */
   ascii(value: string): void {
     this.u8(value.length);
     const offset = this.#advance(value.length);
@@ -95,11 +102,13 @@ export class ByteWriter {
     for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
   }
 
+  /** The bytes alone, without their length. */
   raw(bytes: Uint8Array): void {
     const offset = this.#advance(bytes.length);
     this.#bytes.set(bytes, offset);
   }
 
+  /** Overwrites four bytes, for a length that was not known when they were written. */
   patchU32(offset: number, value: number): void {
     putU32(this.#bytes, offset, within(value, 0xffff_ffff));
   }
@@ -109,6 +118,7 @@ export class ByteWriter {
     return crc32c(this.#bytes, start, this.#length);
   }
 
+  /** A view of what was written, not a copy. */
   written(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }

@@ -30,7 +30,7 @@ import {
   type ValueOf,
 } from './codec.ts';
 import { CHANGE } from './configuration.ts';
-import { ADDRESS, ERROR_CODE, MACHINE_CODE } from './fields.ts';
+import { ERROR_CODE, MACHINE_CODE, SERVER_ADDRESS } from './fields.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_TYPES,
@@ -99,7 +99,9 @@ interface QueryReply {
 export interface Settings {
   /** Absent while the leader chooses the size by the load. */
   readonly maxBatchBytes?: number;
+  /** How many batches the leader sends before the first of them is committed. */
   readonly maxBatchesInFlight?: number;
+  /** The size up to which a scribe gathers records for one group commit. */
   readonly maxBlockBytes?: number;
   /** Always 1 without io_uring. */
   readonly blocksInFlight?: number;
@@ -138,7 +140,7 @@ const CALLS = {
   /** Report the addresses of the other workers, at once and after every change. */
   watchWorkers: struct({}),
   /** Has no reply. While this worker leads, pass on to it what only a leader can do. Null ends that. */
-  relay: struct({ leader: nullable(ADDRESS) }),
+  relay: struct({ leader: nullable(SERVER_ADDRESS) }),
   /** Have all workers skip a log entry that ends their state machines. */
   skip: struct({ index: u64 }),
   /** Replace the state machine by the one in this module, on all workers. */
@@ -180,7 +182,7 @@ const ANSWERS = {
   failure: struct({
     code: ERROR_CODE,
     outcome: choice(['not-executed', 'executed', 'unknown']),
-    leader: nullable(ADDRESS),
+    leader: nullable(SERVER_ADDRESS),
     message: prose(MAX_MESSAGE_BYTES),
     /** The `code` of what the state machine threw. */
     thrownCode: trailing(THROWN_CODE, undefined),
@@ -189,7 +191,7 @@ const ANSWERS = {
   statusReply: struct({ status: rest.convert(parseStatus, (status) => Buffer.from(JSON.stringify(status))) }),
   membersChanged: struct({}),
   /** Answers `watchWorkers`, and again after each change. The newest worker is last. */
-  workers: struct({ addresses: list(u8, ADDRESS, MAX_WORKERS_TOLD) }),
+  workers: struct({ addresses: list(u8, SERVER_ADDRESS, MAX_WORKERS_TOLD) }),
   /** The order to skip is committed. */
   skipped: struct({}),
   /** The new state machine has taken over the state, or its copy. */

@@ -2,6 +2,7 @@
  * Binary formats by declaration: the fields of a message and their bounds are named once, and its writer, reader and type follow
  * from that. Integers are little-endian. A reader throws BAD_FRAME, and never allocates by a length whose bytes have not arrived.
  * Each field costs an indirect call, so what is sent for every command is written by hand.
+ * @module
  */
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
@@ -86,8 +87,11 @@ const unsigned = (width: 'u8' | 'u16' | 'u32' | 'u64'): Codec<number> =>
     (writer, value) => writer[width](value),
   );
 
+/** An unsigned integer in one byte. */
 export const u8 = unsigned('u8');
+/** An unsigned integer in two bytes. */
 export const u16 = unsigned('u16');
+/** An unsigned integer in four bytes. */
 export const u32 = unsigned('u32');
 /** At most 2^53 - 1. */
 export const u64 = unsigned('u64');

@@ -13,9 +13,12 @@ export const HEX_128 = /^[0-9a-f]{32}$/;
 
 /** Pattern of a valid address: `host:port`, at most 255 characters. An IPv6 host must be in brackets. */
 export const ADDRESS_PATTERN = /^(?=.{3,255}$)(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):\d{1,5}$/;
+/** The same, or `host:port/worker` for a worker that shares its port with a scribe. */
+export const SERVER_ADDRESS_PATTERN = new RegExp(`${ADDRESS_PATTERN.source.slice(0, -1)}(?:/worker)?$`);
 
 export const ID = ascii(ID_PATTERN);
 export const ADDRESS = ascii(ADDRESS_PATTERN);
+export const SERVER_ADDRESS = ascii(SERVER_ADDRESS_PATTERN);
 
 /** 16 bytes, as 32 hex digits. */
 export const UUID = custom(

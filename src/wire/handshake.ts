@@ -6,7 +6,7 @@
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { badFrame } from './byte-reader.ts';
 import { type Codec, choice, nullable, prose, struct, type UnionOf, u16, type ValueOf } from './codec.ts';
-import { ADDRESS, ERROR_CODE, ID, UUID } from './fields.ts';
+import { ERROR_CODE, ID, SERVER_ADDRESS, UUID } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, readHead, startFrame } from './frame.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from './protocols.ts';
 
@@ -36,7 +36,7 @@ const IDENTITY = struct({
   /** Unique key of 32 hex digits: the storage uuid of a scribe, or a random number of a worker or client. */
   key: UUID,
   /** `host:port` at which this side accepts connections, or null if it accepts no connections. */
-  address: nullable(ADDRESS),
+  address: nullable(SERVER_ADDRESS),
 });
 
 const GREETING = struct({ protocolMin: u16, protocolMax: u16, clusterId: UUID, identity: IDENTITY }).refuse(

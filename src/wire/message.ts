@@ -7,7 +7,7 @@ import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { type Codec, choice, custom, flag, nullable, struct, u32, u64 } from './codec.ts';
 import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts';
-import { ADDRESS, ENTRY_ID, ID, SET, UUID } from './fields.ts';
+import { ENTRY_ID, ID, SERVER_ADDRESS, SET, UUID } from './fields.ts';
 import { claimedType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
 
 /** The term of a candidate or a leader. Nobody can lead in term 0. */
@@ -19,7 +19,7 @@ function readLivingTerm(head: ByteReader): number {
 
 const LIVING_TERM = custom(readLivingTerm, u64.write);
 const OPTIONAL_ENTRY_ID = nullable(ENTRY_ID);
-const WORKER = struct({ workerId: ID, incarnation: UUID, address: ADDRESS });
+const WORKER = struct({ workerId: ID, incarnation: UUID, address: SERVER_ADDRESS });
 const LEADER = { term: LIVING_TERM, incarnation: UUID };
 /** The clock returns fractions of a millisecond. Whole ones are enough. */
 const WHOLE_MILLIS = u64.convert(Number, (millis) => Math.floor(Math.max(0, millis)));

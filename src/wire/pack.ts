@@ -6,6 +6,7 @@ import type { PackRange } from '../core/types.ts';
 import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';
 import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
+/** The most that one pack holds: 64 MiB. */
 export const MAX_PACK_BYTES = 64 * 1024 * 1024;
 /** A list of so many, with a catalog, still fits one frame. */
 export const MAX_PACKS = 2 ** 18;
@@ -17,9 +18,13 @@ export const MAX_LATER_PACKS = 32;
  * `open`. Any other pack up to `through` is never needed again.
  */
 export interface PackCatalog {
+  /** The log entry after which this holds. */
   readonly index: number;
+  /** The highest pack id that the catalog decides about. */
   readonly through: number;
+  /** The ids of the packs that the state needs. */
   readonly live: readonly number[];
+  /** The ids of the packs that later commands may come to need. */
   readonly open: readonly number[];
 }
 
@@ -54,7 +59,9 @@ export function rangesIn(data: Uint8Array, ranges: readonly PackRange[]): Uint8A
 
 /** Ranges that lie so close together that one read serves them all. */
 export interface Span<Range> extends PackRange {
+  /** Bytes from the start of the first range to the end of the last. */
   length: number;
+  /** The ranges that this read serves. */
   readonly ranges: Range[];
 }
 

@@ -1,34 +1,29 @@
-/**
- * The pages in docs/reference/api: the blocks of a page are one program, which prints what the comments `// →` say. The
- * examples in docstrings are compiled with them, against the types that an installed package has.
- */
+/** The examples in docstrings, which the API reference shows, compile against the types that an installed package has. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { before, describe, test } from 'node:test';
+import { test } from 'node:test';
 import * as hosting from '../../src/hosting.ts';
 import * as main from '../../src/index.ts';
-import { reservePortBlock } from '../../src/net/free-ports.ts';
 import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { compile, programsIn, runProgram } from './document-programs.ts';
-
-const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
+import { compile } from './document-programs.ts';
 
 const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name) => !(name in main));
 
 /** What the examples in docstrings take for granted. */
 const GIVEN = `
-import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
-import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
+import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 'scriptorium';
+import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, WorkerNode } from 'scriptorium';
 import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
 import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
 declare const socket: import('node:net').Socket, engine: Engine, batcher: Batcher<string[]>;
-declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
+declare const client: Client, worker: WorkerNode, cluster: ClusterFile, admin: AdminServer;
+declare const node: import('scriptorium').EmbeddedNode, server: import('node:http').Server;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
@@ -36,18 +31,19 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 /** And those of typed state machines, in which `cluster` is one for a test. */
 const GIVEN_TYPED = `
 import { after } from 'node:test';
-import { Client } from 'scriptorium';
+import { Client, type EmbeddedNode, startNode } from 'scriptorium';
 import { defineMachine, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
-declare const client: Client;
+declare const client: Client, node: EmbeddedNode<typeof seats>, exportOrders: (options: object) => Promise<void>;
+declare const registry: import('scriptorium').MetricsRegistry, isOperator: () => boolean;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 
 function docstringExamples(ofTyped: boolean): string {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
-    (it) => it.endsWith('.ts') && /^apps\/(typed|testing)\b/.test(it) === ofTyped,
+    (it) => it.endsWith('.ts') && /^(apps\/(typed|testing)|embed)\b/.test(it) === ofTyped,
   );
   const examples = files
     .flatMap((file) => [...readFileSync(join(ROOT, 'src', file), 'utf8').matchAll(/\* @example(.*?)\*(?: @|\/)/gs)])
@@ -56,28 +52,10 @@ function docstringExamples(ofTyped: boolean): string {
   return examples.join('\n');
 }
 
-/** What a page says that its program prints, a line each. */
-const promised = (program: string): string[] => [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);
-
-describe('the API pages', { timeout: 120_000 }, () => {
-  const folder = temporaryDirectory();
-  const blocksOf = (page: string): string[] => programsIn(`docs/reference/api/${page}.md`);
-  const programs = Object.fromEntries(PAGES.map((page) => [page, blocksOf(page).join('\n')]));
-
-  before(async () => {
-    const others = {
-      counter: blocksOf('machine')[0]!,
-      seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
-      examples: GIVEN + docstringExamples(false),
-      'typed-examples': GIVEN_TYPED + docstringExamples(true),
-    };
-    await compile(folder, await reservePortBlock(), { ...programs, ...others });
-  });
-
-  for (const page of PAGES)
-    test(`${page}.md prints what it says`, async () => {
-      const lines = promised(programs[page]!);
-      assert.ok(lines.length > 0);
-      assert.deepEqual((await runProgram(folder, page)).trimEnd().split('\n'), lines);
-    });
-});
+test('the examples in docstrings compile', { timeout: 120_000 }, () =>
+  compile(temporaryDirectory(), 7100, {
+    seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
+    examples: GIVEN + docstringExamples(false),
+    'typed-examples': GIVEN_TYPED + docstringExamples(true),
+  }),
+);

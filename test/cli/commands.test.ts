@@ -25,7 +25,7 @@ function examplesInHelp(name: string): readonly string[][] {
 
 test('the help of each command and parent command has examples, and they are accepted', () => {
   for (const command of commands) {
-    if (command.parent !== undefined) examplesInHelp(command.parent.name);
+    if (command.parent !== undefined) examplesInHelp(command.parent);
     for (const args of examplesInHelp(fullNameOf(command))) {
       const parsed = parseCommandLine(commands, args, {});
       assert.equal('command' in parsed && parsed.command, command, args.join(' '));

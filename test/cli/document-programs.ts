@@ -98,6 +98,7 @@ export async function walkThrough(
     cwd: folder,
     env,
     detached: true,
+    timeout: 300_000, // a document may wait in a loop; this way the failure shows what it has printed
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const output = text(shell.stdout);

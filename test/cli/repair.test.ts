@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
+import { repairDirectory } from '../../src/journal.ts';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -138,6 +139,9 @@ describe('repair', () => {
       '--cut',
       `${SEGMENT}:${last.offset + 4096}`,
     );
+    await assert.rejects(repairDirectory(directory, { segment: SEGMENT, offset: last.offset }), {
+      code: 'WRONG_IDENTITY',
+    });
     assert.equal(wrong.code, 2);
     assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
     assert.deepEqual(contents(directory), before);

@@ -1,6 +1,6 @@
 /** README.md works from top to bottom in one folder, and prints what it says. */
 import assert from 'node:assert/strict';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { MachineClient } from 'scriptorium/machine';
@@ -8,13 +8,11 @@ import type Seats from '../../examples/seats/seats.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { linkDependencies, linkPackage, stepsIn, walkThrough } from './document-programs.ts';
+import { linkPackage, stepsIn, walkThrough } from './document-programs.ts';
 
 test('README.md does what it says', async () => {
   const folder = temporaryDirectory();
   linkPackage(folder);
-  linkDependencies(folder, ['hono', '@hono/node-server', 'zod', 'typescript', '@types/node']);
-  symlinkSync('../typescript/bin/tsc', join(folder, 'node_modules', '.bin', 'tsc'));
   // The lines with npm build and install, which e2e/install.test.ts tries with the tutorial.
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
 });

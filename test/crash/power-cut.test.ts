@@ -15,6 +15,7 @@ import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { mountMemory } from '../harness/mount.ts';
 import { budget } from '../harness/tier.ts';
+import { contentOf, LogScript } from '../storage/log-script.ts';
 import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mounts.ts';
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
@@ -25,7 +26,10 @@ const CUTS_BELOW_AN_OVERLAY = budget(10, CUTS);
 /** Disks that are looked at, at a time. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;
+const DIRECTORY = 'parents/are/missing/log';
 
+const script = new LogScript();
+const isStep = (mark: string): boolean => mark.startsWith('step');
 const program = (name: string): string => join(import.meta.dirname, `${name}.js`);
 
 /** Has a process append on the file system and notes all that its disk sees; what the process said. */
@@ -43,7 +47,7 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
       await command([...fileSystem.make, device]);
       const mounted = await mountAll(fileSystem, device, folder);
       try {
-        const directory = join(mounted.path, 'log');
+        const directory = join(mounted.path, DIRECTORY);
         return await command([
           process.execPath,
           program('cut-writer'),
@@ -67,11 +71,20 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
 async function poll(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
   const mounted = await mountAll(fileSystem, image, place, fileSystem.besides ?? ['-o', 'loop']);
   try {
-    const log = await DurableLog.open({ directory: join(mounted.path, 'log') });
+    const directory = join(mounted.path, DIRECTORY);
+    await using view = await DurableLog.openReadOnly({ directory });
+    const content = await contentOf(view.sublog(2));
+    const steps = acknowledged.filter(isStep).length;
+    assert.ok(
+      [steps, steps + 1].some((count) => script.contentAfter(count) === content),
+      `after step ${steps}: ${content}`,
+    );
+    const log = await DurableLog.open({ directory });
     try {
+      assert.equal(await contentOf(log.sublog(2)), content);
       const entries = new Map<number, string>();
       for await (const { index, bytes } of log.read()) entries.set(index, Buffer.from(bytes).toString());
-      for (const mark of acknowledged) {
+      for (const mark of acknowledged.filter((each) => !isStep(each))) {
         const [index, begin] = mark.split(' ') as [string, string];
         assert.ok(entries.get(Number(index))?.startsWith(begin), `${mark} is there, among ${entries.size}`);
       }

@@ -1,15 +1,23 @@
 /**
- * The tutorial in an empty folder, with the packed package, its dependencies from the registry, and no compiler on the PATH.
+ * The tutorial and the counter in an empty folder, with the packed package, its dependencies from the registry, and no compiler on the PATH.
  * The variable TARBALL names a package to try instead of this checkout's.
  */
 
-import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { test } from 'node:test';
-import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { before, describe, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import { build } from 'esbuild';
+import { freePorts, reservePortBlock } from '../../src/net/free-ports.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { walkThrough } from '../cli/document-programs.ts';
+import { Application } from '../harness/application.ts';
 import { ROOT } from '../harness/root.ts';
+import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const outputOf = (program: string, ...args: readonly string[]): string =>
@@ -30,17 +38,131 @@ function pack(directory: string): string {
 function makePath(directory: string): string {
   mkdirSync(directory, { recursive: true });
   symlinkSync(process.execPath, join(directory, 'node'));
-  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'sleep', 'tail'])
+  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'rm', 'sleep', 'tail'])
     symlinkSync(outputOf('which', name), join(directory, name));
   return directory;
 }
 
+const scratch = temporaryDirectory();
+/** The tutorial installs the package here. */
+const folder = join(scratch, 'empty');
+const tarball = resolve(process.env.TARBALL ?? pack(scratch));
+
 test('the tutorial does what it says with the installed package', async () => {
-  const scratch = temporaryDirectory();
-  const tarball = resolve(process.env.TARBALL ?? pack(scratch));
   const env = { ...process.env, PATH: makePath(join(scratch, 'bin')) };
-  const folder = join(scratch, 'empty');
   mkdirSync(folder);
   const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
+});
+
+test('three copies of the counter lose nothing by kills, a lost disk and a rolling restart', async (context) => {
+  const installed = join(folder, 'node_modules/scriptorium');
+  assert.ok(readFileSync(join(installed, 'examples/counter.ts'), 'utf8').trimEnd().split('\n').length <= 15);
+  cpSync(join(ROOT, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
+  // A bundler must not miss the optional peers, which only an installed package lacks.
+  await build({
+    entryPoints: [join(folder, 'counter.mjs')],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+  });
+  const ports = await freePorts(6);
+  const peers = ports.splice(3).map((port) => `127.0.0.1:${port}`);
+  const copies = ports.map((port, at) => {
+    const command = [process.execPath, 'counter.mjs', String(port), `counter-${at}`, peers[at]!, ...peers];
+    return new Application(context, folder, port, command, { SECRET: '0123456789abcdef'.repeat(4) });
+  });
+  const [first, second, third] = copies as [Application, Application, Application];
+  let count = 0;
+  /** A write without an answer may count, but only once. */
+  const add = async (copy: Application): Promise<void> => {
+    assert.equal(Number(await copy.answer()), count);
+    const before = copy.failures;
+    const now = Number(await copy.answer('POST'));
+    assert.ok(now > count && now <= count + 1 + copy.failures - before, `${now} after ${count}`);
+    count = now;
+  };
+  const restartEach = async (signal: NodeJS.Signals): Promise<void> => {
+    for (const [at, copy] of copies.entries()) {
+      await copy.end(signal);
+      await add(copies.at(at - 1)!);
+      await add(copy.start());
+    }
+  };
+  for (const copy of copies) copy.start();
+  for (const copy of copies) await add(copy);
+  await restartEach('SIGKILL');
+  await restartEach('SIGTERM');
+
+  // The third misses a write. Of the two that have it, one loses its disk while the other is down.
+  await third.end('SIGKILL');
+  await add(first);
+  await Promise.all([first.end('SIGKILL'), second.end('SIGKILL')]);
+  rmSync(join(folder, 'counter-0'), { recursive: true });
+  for (const { status } of await Promise.all([first.start().ask(), third.start().ask()])) assert.equal(status, 503);
+  second.start();
+  for (const copy of copies) await add(copy);
+});
+
+describe('the package alone', () => {
+  const alone = join(scratch, 'alone');
+  const modules = join(alone, 'node_modules');
+  const program = join(modules, '.bin', 'scriptorium');
+  const REMEDY = /npm install @aws-sdk\/client-s3/;
+
+  before(
+    () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
+  );
+
+  test("is at most 20 packages and, with one system's binary, 25 MiB", (context) => {
+    const prebuilds = join(modules, 'scriptorium', 'prebuilds');
+    for (const name of readdirSync(prebuilds))
+      if (name !== `linux-${process.arch}-glibc.node`) rmSync(join(prebuilds, name));
+    const packages = outputOf('npm', 'ls', '--prefix', alone, '--all', '--parseable').split('\n').slice(1);
+    const kibibytes = Number.parseInt(outputOf('du', '-sk', modules), 10);
+    context.diagnostic(`${packages.length} packages, ${kibibytes} KiB`);
+    assert.ok(packages.length > 1 && packages.length <= 20, packages.join('\n'));
+    assert.ok(kibibytes <= 25 * 1024, `${kibibytes} KiB`);
+  });
+
+  test('has every declaration that its entry points need', async () => {
+    const entries = ['', '/journal', '/machine', '/logs', '/service', '/hosting', '/testing'];
+    writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
+    const compilerOptions = {
+      module: 'nodenext',
+      noEmit: true,
+      types: ['node'],
+      typeRoots: [join(ROOT, 'node_modules/@types')],
+    };
+    writeFileSync(join(alone, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    const { stdout } = await runCommand(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', alone, '--listFiles');
+    assert.match(stdout, /start-node\.d\.ts/);
+    assert.doesNotMatch(stdout, /error TS\d+(?!.*'(uWebSockets\.js|fast-check)')/);
+  });
+
+  test('refuses a bucket with the remedy, and `check` names a worker that cannot use the one in the log', async (context) => {
+    const archive = ['--archive', 's3://bucket'];
+    useEndpoint('http://127.0.0.1:1');
+    await Cluster.with({ scribes: 1, workers: 1, workerFlags: archive }, async ({ clusterFile }) => {
+      const cluster = ['--cluster', clusterFile];
+      const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
+      const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
+      for (const args of [[...worker, ...archive], fleet]) {
+        const { code, stderr } = await runCommand(program, ...args);
+        assert.match(stderr, REMEDY);
+        assert.equal(code, 2);
+      }
+      const started = spawn(program, worker, { stdio: 'ignore' });
+      context.after(() => started.kill('SIGKILL'));
+      const finding = await until('the finding', async () => {
+        await pause(1000); // each question takes a process
+        return /unreachable-archive: worker light.*/.exec((await runCommand(program, 'check', ...cluster)).stdout)?.[0];
+      });
+      assert.match(finding, REMEDY);
+      const { stdout } = await runCommand(program, 'status', ...cluster);
+      assert.match(stdout, /^links of .*light/m);
+      assert.doesNotMatch(stdout, /uWebSockets/);
+    });
+  });
 });

@@ -6,7 +6,6 @@ import { test } from 'node:test';
 import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recovery.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { replaceDisk } from '../../src/tools/stress/damage.ts';
 import { succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
@@ -93,6 +92,6 @@ test('S40: status and check name a scribe on an old copy of its disk, until it i
     assert.match(check.stdout, /scribe c.*its disk has lost entries/);
     assert.equal(check.code, 5);
 
-    await replaceDisk(cluster, 'c');
+    await cluster.replaceDisk('c');
     assert.doesNotMatch((await ask('status')).stdout, /fenced/);
   }));

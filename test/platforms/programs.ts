@@ -45,8 +45,8 @@ const PROGRAMS = {
       return \`ok \${writeMode} \${directIo ? 'direct' : 'buffered'}; \${durabilityWarning}\`;
     });`,
   'scribe.mjs': `${RECORDS}
-    import { ScribeNode } from 'scriptorium';
-    report(() => ScribeNode.start({ directory: 'none', host: '127.0.0.1', port: 0 }));`,
+    import { startNode } from 'scriptorium';
+    report(() => startNode({ directory: 'none', roles: ['scribe'] }));`,
 };
 
 /** Returns its path, which is outside of the checkout: there no program finds its packages, and no build a link that leads back. */

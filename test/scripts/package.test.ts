@@ -61,8 +61,15 @@ describe('the npm package', () => {
   });
 
   test('has the scripts and the style of its pages', () => {
-    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
+    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css', 'uPlot.iife.min.js', 'uPlot.min.css'])
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
+  });
+
+  test('has the licenses of the libraries that are built in, and of those that they import', () => {
+    const path = 'dist/src/THIRD-PARTY-LICENSES.txt';
+    assert.ok(files.has(path));
+    for (const name of ['pino', 'sonic-boom', 'asn1js', 'uplot'])
+      assert.match(read(path), new RegExp(`^===== ${name} \\d[^=]*Copyright`, 'm'));
   });
 
   test('has every source that the addon is compiled from', () => {

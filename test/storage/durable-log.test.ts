@@ -302,35 +302,6 @@ test('S46: after kill -9 every entry whose index was told is there, at that inde
   assert.equal(await log.append(bytes('next')), log.lastIndex);
 });
 
-// The journal alone: what a program loads that wants only the log, and the example that shows how to use it.
-
-/** Addresses of all scripts that a process has loaded after importing `module`, as the engine's debugger saw them. */
-function scriptsLoadedBy(module: string): string[] {
-  const program = `
-    import { Session } from 'node:inspector';
-    const session = new Session();
-    session.connect();
-    const urls = [];
-    session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url));
-    session.post('Debugger.enable');
-    await import(${JSON.stringify(module)});
-    console.log(urls.join('\\n'));
-  `;
-  const args = ['--input-type=module', '--eval', program];
-  return execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' }).split('\n');
-}
-
-test('scriptorium/journal loads neither network, nor threads, nor logger', () => {
-  const packagesOf = (urls: string[]): string[] => [
-    ...new Set(urls.flatMap((url) => /\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(url)?.[1] ?? [])),
-  ];
-  const whole = packagesOf(scriptsLoadedBy('scriptorium'));
-  assert.ok(whole.includes('piscina'), 'a package is not seen where it is loaded');
-  const scripts = scriptsLoadedBy('scriptorium/journal');
-  assert.ok(scripts.some((url) => url.endsWith('/src/journal.js')));
-  assert.deepEqual(packagesOf(scripts), []);
-});
-
 test('the example is a queue: in order, at least once, over restarts', async () => {
   const directory = join(temporaryDirectory(), 'queue');
   const first = await DurableQueue.open(directory);

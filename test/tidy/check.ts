@@ -15,6 +15,7 @@ import {
   OUTSIDE_OF_SERVERS,
   RANDOM_FILES,
   RETIRED_WORDS,
+  RIG,
   STANDARD_PHRASES,
   WORDS,
   WORDS_OF_OTHERS,
@@ -67,15 +68,16 @@ const ENTRY_POINTS: readonly string[] = Object.keys(
   JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports,
 ).map((name) => `${name.slice('./'.length) || 'index'}.ts`);
 
-/** The files directly in src/ offer the applications to users, so they count as that layer. */
-const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, path.indexOf('/')) : 'apps');
+/** The files directly in src/ offer the applications and the embedded node to users, so they count as that layer. */
+const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, path.indexOf('/')) : 'embed');
 
 /** Why the file `from` may not import the file `to`; null if it may. */
 function ruleAgainst(from: string, to: string): string | null {
+  if (from === RIG.file && RIG.imports.includes(to)) return null;
+  if (from.startsWith('apps/') && !to.startsWith('apps/'))
+    return ENTRY_POINTS.includes(to) ? null : 'an application imports only entry points and other applications';
   if (LAYERS.indexOf(layerOf(to)) > LAYERS.indexOf(layerOf(from)))
     return `${layerOf(from)} may not import ${layerOf(to)}`;
-  if (from.startsWith('apps/') && !to.startsWith('apps/') && !ENTRY_POINTS.includes(to))
-    return 'an application imports only entry points and other applications';
   if (from === 'service.ts' && !KERNEL.includes(layerOf(to))) return 'the seam offers only the kernel';
   if (from.startsWith('core/') && !to.startsWith('core/') && to !== 'base/errors.ts')
     return 'the core imports only the table of errors';

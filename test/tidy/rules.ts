@@ -13,7 +13,13 @@ export const KERNEL: readonly string[] = ['base', 'core', 'wire', 'storage', 'ne
  * The folders of src/. Each imports only those before it, except `apps`, which imports only itself and the package's entry
  * points, as a user's code would.
  */
-export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'tools', 'cli'];
+export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'embed', 'tools', 'cli'];
+
+/** The one exception: the rig of a test cluster formats scribes, in a directory of its own. No entry point may offer that (R26). */
+export const RIG = {
+  file: 'apps/testing/rig.ts',
+  imports: ['node/scribe/node.ts', 'node/scribe/options.ts', 'ops/operator/files/cluster-file.ts'],
+};
 
 /**
  * Folders that may not import each other: the two roles meet only in messages, a scribe runs no user's code, and a worker
@@ -149,6 +155,7 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback|zer
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
+  { file: 'net/tls/issue.ts', word: 'len', because: "X.509's own name for a field" },
   { file: 'ops/web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
   {
     file: 'apps/logs/',

@@ -48,7 +48,11 @@ test('no identifier has a retired word', () => {
 
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
+  const builtIn = packagesOf(join(ROOT, 'src/base/libraries'));
+  const declared = new Set([
+    ...builtIn,
+    ...Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }),
+  ]);
   const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
   const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
   assert.ok(wanted.has('node-addon-api') && wanted.has('piscina'), 'the search finds nothing');
@@ -137,7 +141,7 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ],
   ['a folder that is no layer', { 'misc/a.ts': '' }, /misc is no layer/],
   ['the kernel importing an application', { 'node/a.ts': "import '../apps/kv/b.ts';\n" }, /node may not import apps/],
-  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import apps/],
+  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import embed/],
   ['an application importing the kernel', { 'apps/kv/a.ts': "import '../../base/b.ts';\n" }, /only entry points/],
   ['an application importing a private file', { 'apps/kv/a.ts': "import '../../private.ts';\n" }, /only entry points/],
   ['an application in the seam', { 'service.ts': "export * from './apps/kv/a.ts';\n" }, /only the kernel/],

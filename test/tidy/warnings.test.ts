@@ -14,6 +14,7 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'apps/redis/process/server.ts': ['crash-loop'],
   'cli/logger.ts': ['it marks a gap in the log itself'],
   'cli/options/server-options.ts': Array(3).fill('the operator has chosen it'),
+  'embed/node.ts': ['the node ends', 'silent-server'],
   'net/late-addresses.ts': ['silent-server'],
   'net/links/links.ts': ['refused-certificate', 'faulty-peer'],
   'net/tls/credentials.ts': ['refused-certificate'],
@@ -35,7 +36,7 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'ops/archive/service/prerequisites.ts': ['damaged-archive'],
   'ops/archive/service/uploader.ts': ['archive-gap', 'lost-history'],
   'ops/archive/service/upkeep.ts': ['it is mended already'],
-  'ops/bootstrap/secret.ts': ['ending-certificate'],
+  'net/tls/secret.ts': ['ending-certificate'],
   'ops/bootstrap/volume.ts': ['idle-scribe'],
   'ops/operator/pki/own-certificate.ts': ['ending-certificate'],
 };

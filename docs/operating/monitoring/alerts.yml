@@ -9,11 +9,11 @@ groups:
         annotations:
           summary: No worker leads, so nothing is read or written. `scriptorium status` says why.
       - alert: ScriptoriumServerNotReady
-        expr: scriptorium_ready * on(instance) group_left(role, id) scriptorium_info == 0
+        expr: scriptorium_ready == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: The {{ $labels.role }} {{ $labels.id }} cannot do its work. Its `/readyz` says why.
+          summary: The {{ $labels.role }} at {{ $labels.instance }} cannot do its work. Its `/readyz` says why.
       - alert: ScriptoriumIsNotHealthy
         expr: max by (code) (scriptorium_findings{severity="bad"}) > 0
         for: 2m
@@ -31,12 +31,12 @@ groups:
           (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0
           or increase(scriptorium_scribe_repaired_packs_total[1d]) > 0
           or increase(scriptorium_scribe_repaired_objects_total[1d]) > 0)
-          * on(instance) group_left(id) scriptorium_info
+          * on(instance, node) group_left(id) scriptorium_info{role="scribe"}
         labels: { severity: warning }
         annotations:
           summary: The disk of scribe {{ $labels.id }} returned damaged data. Replace it soon.
       - alert: ScriptoriumStateFillsMemory
-        expr: (scriptorium_worker_state_memory_ratio > 0.6) * on(instance) group_left(id) scriptorium_info
+        expr: (scriptorium_worker_state_memory_ratio > 0.6) * on(instance, node) group_left(id) scriptorium_info{role="worker"}
         for: 10m
         labels: { severity: warning }
         annotations:

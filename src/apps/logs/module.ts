@@ -2,8 +2,8 @@
 export const NAMED_LOGS = {
   name: 'named logs',
   version: 5,
-  // Made when asked for, because a client that is bundled to CommonJS has no URL.
+  // A bundle in CommonJS has no URL. There, `startNode` takes the module of the installed package.
   get module(): URL {
-    return new URL('state/machine.js', import.meta.url);
+    return new URL('state/machine.js', import.meta.url ?? 'file:///');
   },
 } as const;

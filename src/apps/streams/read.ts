@@ -114,7 +114,7 @@ export class Reader {
     } catch (error) {
       // The head has promised an offset, so the body must not look complete. The next request gets the status.
       exchange.abort();
-      refusalOf(error); // rethrows what nobody has foreseen
+      refusalOf(error, exchange); // rethrows what nobody has foreseen
     }
   }
 
@@ -174,7 +174,7 @@ export class Reader {
       }
     } catch (error) {
       // The reader reconnects, and then gets the status.
-      const { status, message } = refusalOf(error);
+      const { status, message } = refusalOf(error, exchange);
       exchange.write(`: ${status} ${message.replaceAll(/[\r\n]/g, ' ')}\n\n`);
     } finally {
       exchange.end();

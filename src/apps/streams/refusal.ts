@@ -2,7 +2,7 @@
 import { isScriptoriumError } from '../../service.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';
-import type { ResponseHeaders } from './http/exchange.ts';
+import type { Exchange, ResponseHeaders } from './http/exchange.ts';
 
 export class Refusal extends Error {
   readonly status: number;
@@ -25,10 +25,11 @@ export const absent = (absence: Absence): Refusal =>
 export const busy = (reason: string): Refusal => new Refusal(429, `${reason}; try again`, { 'retry-after': '1' });
 
 /** What to tell a client about an error. Rethrows what nobody has foreseen. */
-export function refusalOf(error: unknown): Refusal {
+export function refusalOf(error: unknown, { via }: Exchange): Refusal {
   if (error instanceof Refusal) return error;
   if (!isScriptoriumError(error)) throw error;
-  const { code, message, outcome } = error;
+  const { code, outcome } = error;
+  const message = via === 'mount' ? code : error.message; // which may name servers
   if (outcome !== 'not-executed')
     return new Refusal(504, `${message}; read the stream before you repeat this`, {}, 'outcome unknown');
   if (code === 'TOO_LARGE') return new Refusal(413, message);

@@ -1,15 +1,14 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
 import { MAX_BODY_RECORDS } from '../logs/format/body.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
-import { NAME } from '../logs/format/names.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
 import type { Retention } from '../logs/format/tiers.ts';
 import { may, type Right } from './http/access.ts';
 import type { Exchange } from './http/exchange.ts';
 import { type Position, parseOffset } from './offsets.ts';
+import { nameIn, ROOT } from './paths.ts';
 import { malformed, Refusal } from './refusal.ts';
 
-const ROOT = '/v1/stream/';
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
@@ -17,19 +16,10 @@ const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 /** The name of the log at `path`, on which the caller must have `right`. */
 export function nameAt(path: string, { caller }: Exchange, right: Right): string {
   if (!path.startsWith(ROOT)) throw new Refusal(404, `streams are at ${ROOT}NAME`);
-  const name = decoded(path.slice(ROOT.length));
-  if (!NAME.test(name)) throw malformed('a name has 1 to 200 visible ASCII characters');
+  const name = nameIn(path);
+  if (name === null) throw malformed('a name has 1 to 200 visible ASCII characters');
   if (!may(caller, right, name)) throw new Refusal(403, `the token does not allow to ${right} ${name}`);
   return name;
-}
-
-function decoded(text: string): string {
-  if (!text.includes('%')) return text;
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return '';
-  }
 }
 
 export function parseInteger(text: string, what: string): number {

@@ -48,7 +48,7 @@ export class StreamsHandler implements Handler {
     try {
       await this.#route(exchange);
     } catch (error) {
-      const { status, headers, message } = refusalOf(error);
+      const { status, headers, message } = refusalOf(error, exchange);
       const plain = { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' };
       exchange.respond(status, { ...COMMON, ...plain, ...headers }, `${message}\n`);
     }
@@ -56,6 +56,7 @@ export class StreamsHandler implements Handler {
 
   close(): void {
     this.#reader.close();
+    this.#store.close();
   }
 
   #route(exchange: Exchange): Promise<void> | void {

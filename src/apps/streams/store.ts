@@ -44,6 +44,7 @@ export class StreamStore {
   readonly #pages: PageFetcher;
   /** By id: this worker's last renewal of a TTL, and until when it covers reads. */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
+  readonly #closing = new AbortController();
   #turn: { readonly end: Promise<void>; count: number } | null = null;
   #pendingBytes = 0;
 
@@ -66,9 +67,18 @@ export class StreamStore {
     }
   }
 
+  /** Ends the reads that wait for records, for which a node that stops would wait in turn. */
+  close(): void {
+    this.#closing.abort();
+  }
+
   /** A linearizable query. */
   #query(query: Uint8Array, waiter: Waiter, waitMillis = 0): Promise<Uint8Array> {
-    return persist(() => this.#service.read(query, { deadlineMillis: waitMillis + READ_MILLIS }), waiter, true);
+    const options = {
+      deadlineMillis: waitMillis + READ_MILLIS,
+      ...(waitMillis > 0 && { signal: this.#closing.signal }),
+    };
+    return persist(() => this.#service.read(query, options), waiter, true);
   }
 
   /** The log's clock decides whether a stream has expired, so this worker's clock only makes it ask. */

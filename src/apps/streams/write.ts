@@ -179,8 +179,9 @@ export class Creator {
 }
 
 function locationOf(exchange: Exchange): string {
+  if (exchange.via === 'mount') return `.${exchange.path.slice(exchange.path.lastIndexOf('/'))}`;
   const host = exchange.header('host') ?? '';
-  return /^[\w.:[\]-]+$/.test(host) ? `${exchange.scheme}://${host}${exchange.path}` : exchange.path;
+  return /^[\w.:[\]-]+$/.test(host) ? `${exchange.via}://${host}${exchange.path}` : exchange.path;
 }
 
 function planStream(exchange: Exchange): Plan {

@@ -18,10 +18,10 @@ import {
 import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';
+import { releaseOf } from '../typed/release/release.ts';
 import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
-import { releaseOf } from './release.ts';
 import { Servers } from './servers.ts';
 
 /** Options of `testCluster`. */
@@ -71,6 +71,7 @@ export interface TestCluster<Of extends Machine = Machine> {
   readonly service: LogService;
   /** `host:port` of the workers, for `Client.connect`. */
   readonly workers: readonly string[];
+  /** The cluster's time, which the test moves to make timers fire. */
   readonly clock: TestClock;
   /**
    * Ends the leading worker without notice. Resolves when the other one leads, and the first is back with a state that it
@@ -112,8 +113,8 @@ const LAST_MILLIS = 8.64e15;
 
 /**
  * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it serves.
- * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module. The
- * workers bundle that file, so it may be TypeScript, and the test's mocks do not reach it.
+ * @param machine - What `defineMachine` has returned, or the URL of any state machine's module. The
+ * workers bundle its source, so it may be TypeScript, and the test's mocks do not reach it.
  * @example
  *   await using cluster = await testCluster(seats);
  *   await cluster.client.commands.hold({ seat: 'A1', user: 'ann' });

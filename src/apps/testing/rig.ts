@@ -5,15 +5,14 @@ import { join } from 'node:path';
 import { addressOf, freePorts } from '../../hosting.ts';
 import {
   type ClusterFile,
-  createCluster,
-  formatScribe,
   type Quorums,
-  ScribeNode,
-  type ScribeNodeOptions,
   WorkerNode,
   type WorkerNodeOptions,
   type WorkerOverrides,
 } from '../../index.ts';
+import { ScribeNode } from '../../node/scribe/node.ts';
+import type { ScribeNodeOptions } from '../../node/scribe/options.ts';
+import { createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
 
 /** The smallest segments, on any file system. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;

@@ -1,9 +1,9 @@
 /** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
 
 import { basename } from 'node:path';
-import type { ScribeNode, WorkerNode, WorkerNodeOptions } from '../../index.ts';
+import type { WorkerNode, WorkerNodeOptions } from '../../index.ts';
 import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
-import type { Release } from './release.ts';
+import type { Release } from '../typed/release/release.ts';
 import { Rig } from './rig.ts';
 
 /** One to lead, and one to take over. A second scribe would show nothing of a state machine. */
@@ -135,7 +135,7 @@ export class Servers {
     this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
   }
 
-  #watch(server: ScribeNode | WorkerNode): void {
+  #watch(server: Pick<WorkerNode, 'failed'>): void {
     void server.failed.then((cause) => (this.#failure ??= { cause }));
   }
 

@@ -5,6 +5,7 @@
  */
 import { loadBinary } from './binary.ts';
 import type {
+  Change,
   Cut,
   CutPlace,
   DamagedRange,
@@ -64,6 +65,8 @@ export interface NativeJournal {
     memory?: Uint8Array,
     asStubs?: boolean,
   ): Promise<Uint8Array>;
+  readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array>;
+  apply(...changes: Change[]): number;
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
   giveUpFreeSegments(): void;
   repair(batch: Uint8Array): number;
@@ -73,6 +76,13 @@ export interface NativeJournal {
   limitBlocks(limits: Partial<BlockLimits>): BlockLimits;
   stats(): JournalStats;
   close(): Promise<void>;
+}
+
+/** See native/journal/journal_view.h. */
+export interface NativeView {
+  open(directory: string, scribeId: string): Promise<(SublogState & { readonly sublog: number })[]>;
+  read(sublog: number, index: number, maxBytes: number, isLastIndex: boolean): Promise<Uint8Array>;
+  close(): void;
 }
 
 /** See native/addon/addon_links.h. */
@@ -118,7 +128,7 @@ export interface NativeTlsSession {
 export interface NativeInspection {
   readonly identity: JournalIdentity | null;
   readonly segments: readonly InspectedSegment[];
-  readonly logs: readonly InspectedLog[];
+  readonly logs: readonly (InspectedLog & Pick<SublogState, 'value'>)[];
   readonly blocks: readonly InspectedBlock[];
   readonly report: RecoveryReport;
   readonly damage: readonly DamagedRange[];
@@ -166,6 +176,7 @@ interface Addon {
     onSpace: (shortage: NativeError | null) => void,
     onBlockedOnSpace: (shortage: NativeError) => void,
   ) => NativeJournal;
+  readonly NativeView: new () => NativeView;
   readonly NativeLinks: new (events: Uint8Array, listener: (bytes: number, own?: Buffer) => void) => NativeLinks;
   readonly NativeTlsSession: new (
     context: object,

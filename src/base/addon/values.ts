@@ -1,6 +1,8 @@
 /** Values that the native binary returns. Numbers are integers below 2^53. Ids are 32 lower-case hex digits. */
 
+/** Whose directory this is. It is written once, when the directory is formatted. */
 export interface JournalIdentity {
+  /** 32 lower-case hex digits. */
   readonly clusterId: string;
   /** The scribe's name: 1 to 64 bytes of UTF-8. */
   readonly scribeId: string;
@@ -10,17 +12,25 @@ export interface JournalIdentity {
 
 /** Log entries that this disk should hold but cannot read (R29). `repair` restores them from a copy. */
 export interface DamagedRange {
+  /** The number of the log that the entries belong to. */
   readonly sublog: number;
-  /** Index of the first damaged entry. `to` is the index of the last one. */
+  /** Set if the damage is in a checkpoint of this log. Then `from` and `to` count its pieces, not entries. */
+  readonly inCheckpoint?: true;
+  /** Index of the first damaged entry. */
   readonly from: number;
+  /** Index of the last damaged entry. */
   readonly to: number;
-  /** Name of the segment file that contains the damaged batch, at position `offset`. Null if no file contains it. */
+  /** Name of the segment file that contains the damaged batch. Null if no file contains it. */
   readonly segment: string | null;
+  /** Where the batch begins in `segment`, in bytes. Null if no file contains it. */
   readonly offset: number | null;
 }
 
+/** A place in a log. */
 export interface IndexTerm {
+  /** The position of an entry, from 1. Before the first entry it is 0. */
   readonly index: number;
+  /** The term in which that entry was written. */
   readonly term: number;
 }
 
@@ -44,22 +54,42 @@ export interface SublogState {
   readonly batches: number;
   /** Size of these batches. */
   readonly bytes: number;
+  readonly value?: Uint8Array;
+}
+
+/** What `Journal.apply` does to one log: at most one of `batch` and the truncations, and `value`. */
+export interface Change {
+  readonly sublog: number;
+  /** One encoded batch, which gets its checksums here. */
+  readonly batch?: Uint8Array;
+  /** May lie inside a batch, which is then read with a lower count and its whole content. */
+  readonly truncateFrom?: number;
+  readonly truncateThrough?: IndexTerm;
+  /** At most 1 KiB. An empty one removes the value. */
+  readonly value?: Uint8Array | undefined;
 }
 
 /** Which data recovery kept and which it dropped when the journal was opened. */
 export interface RecoveryReport {
+  /** Number of segment files. */
   readonly segments: number;
-  /** Number of blocks that recovery kept. `records`, `batches` and `bytes` count only the contents of these blocks. */
+  /** Number of blocks that recovery kept. */
   readonly blocks: number;
+  /** Number of records in the blocks that were kept. */
   readonly records: number;
+  /** Number of batches in the blocks that were kept. */
   readonly batches: number;
+  /** Size of what was kept. */
   readonly bytes: number;
+  /** Sequence number of the last block that was kept. */
   readonly lastSequence: number;
-  /** Position where the data that recovery kept ends: number of the segment, and offset in its file. */
+  /** Number of the segment in which the kept data ends. */
   readonly endSegment: number;
+  /** Where the kept data ends in the file of `endSegment`, in bytes. */
   readonly endOffset: number;
   /** `torn`: recovery dropped unfinished writes at the end of the journal. They had never been acknowledged. */
   readonly tail: 'clean' | 'torn';
+  /** Bytes from the end of the last valid block to the last byte that was written. */
   readonly tornBytes: number;
   /** Number of valid blocks in the data that recovery dropped. */
   readonly droppedBlocks: number;
@@ -77,22 +107,31 @@ export interface RecoveryReport {
 export interface JournalStats {
   /** Number of group commits. Each one writes one block. */
   readonly blocks: number;
+  /** Total size of the blocks that were written. */
   readonly blockBytes: number;
+  /** Number of records in those blocks. */
   readonly records: number;
+  /** How often the disk was asked to make writes durable. */
   readonly syncs: number;
   /** Time from submitting the newest block to the disk until the block was durable, in microseconds. */
   readonly lastDurableMicros: number;
+  /** Number of segment files in use. */
   readonly segments: number;
+  /** Size of a full segment file. */
   readonly segmentBytes: number;
   /** Every block starts and ends at a multiple of this many bytes. */
   readonly alignment: number;
+  /** True if writes bypass the page cache. */
   readonly directIo: boolean;
+  /** The type of the directory's file system. */
   readonly fileSystem: string;
   /** Why this disk may lose acknowledged data, for example a mount without write barriers. Usually null. */
   readonly durabilityWarning: string | null;
+  /** How a block is written and made durable. */
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** Maximum number of group commits that may be written to the disk at the same time. */
   readonly blocksInFlight: number;
+  /** Number of segment files that are no longer needed, and are kept to be written again. */
   readonly freeSegments: number;
   /** True if there is no room for another segment file. Writes fail, now or soon, with the error code in `shortage`. */
   readonly noSpace: boolean;
@@ -100,7 +139,9 @@ export interface JournalStats {
   readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
   /** Number of damaged batches found when opening, reading or scrubbing. */
   readonly damaged: number;
+  /** Number of damaged batches that were restored from a copy. */
   readonly repaired: number;
+  /** How much the scrubber has read back to find damage. */
   readonly scrubbedBytes: number;
   /** How many times the scrubber has read back the whole journal. */
   readonly scrubPasses: number;
@@ -108,17 +149,21 @@ export interface JournalStats {
 
 /** A position at which a damaged journal can be cut off: a segment's file name and an offset in the file. */
 export interface CutPlace {
+  /** The name of the segment file. */
   readonly segment: string;
+  /** Bytes from the start of that file. */
   readonly offset: number;
 }
 
 /** What a damaged journal keeps, and which readable data it loses, if it is cut off at this position. */
 export interface Cut extends CutPlace {
+  /** The last entry of each log after the cut. */
   readonly keeps: readonly { readonly sublog: number; readonly tail: IndexTerm }[];
+  /** What lies behind the cut and can still be read. */
   readonly loses: {
     readonly bytes: number;
     readonly blocks: number;
-    readonly batches: readonly { readonly sublog: number; readonly from: number; readonly to: number }[];
+    readonly batches: readonly Omit<DamagedRange, 'segment' | 'offset'>[];
     /** True if the lost data includes a record of the scribe's term or vote. */
     readonly votes: boolean;
     /** Names of the journal files from which a repair would remove data. */
@@ -126,6 +171,7 @@ export interface Cut extends CutPlace {
   };
 }
 
+/** What `repairDirectory` has changed. */
 export interface Repaired {
   /** Names of the segment files in which the repair replaced a damaged header copy by the good copy. */
   readonly headers: readonly string[];
@@ -135,29 +181,46 @@ export interface Repaired {
 
 /** The header of a segment file. */
 export interface InspectedSegment {
+  /** The file's name within the directory. */
   readonly name: string;
+  /** Its place in the order of segments. */
   readonly number: number;
+  /** The segment's size, as its header gives it. */
   readonly segmentBytes: number;
+  /** Its blocks start and end at multiples of this many bytes. */
   readonly alignment: number;
+  /** When it was made, in milliseconds since 1970. */
   readonly createdMillis: number;
 }
 
 /** A log of a journal. Its entries up to `logStart` were dropped. */
 export interface InspectedLog {
+  /** The log's number. */
   readonly sublog: number;
+  /** The last entry that was dropped. */
   readonly logStart: IndexTerm;
+  /** The newest entry. */
   readonly tail: IndexTerm;
+  /** The size of the entries that it holds. */
   readonly bytes: number;
+  /** Set if the log has a checkpoint, which stands for the entries up to `logStart`: its size. */
+  readonly checkpointBytes?: number;
 }
 
 /** A block of the journal, which was written to the disk in one piece. */
 export interface InspectedBlock {
+  /** The number of the segment that contains it. */
   readonly segment: number;
+  /** Bytes from the start of that segment's file. */
   readonly offset: number;
+  /** Its place in the order of all blocks. */
   readonly sequence: number;
   /** Sequence number up to which all blocks were durable when this block was submitted to the disk. */
   readonly durableThrough: number;
+  /** How many records it holds. */
   readonly records: number;
+  /** The size of its records. */
   readonly bodyBytes: number;
+  /** Its size on the disk, with header and padding. */
   readonly blockBytes: number;
 }

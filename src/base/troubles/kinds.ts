@@ -102,6 +102,13 @@ export const DUPLICATE_SERVER: TroubleKind = {
   remedy: 'stop the copy of the scribe, or give each worker its own --id',
 };
 
+export const ABSENT_PEER: TroubleKind = {
+  code: 'absent-peer',
+  severity: 'warning',
+  costs: 'the log has fewer copies than the list of peers suggests',
+  remedy: 'start that peer with the same peers and secret and an empty directory, or take it off the list',
+};
+
 export const FAULTY_PEER: TroubleKind = {
   code: 'faulty-peer',
   severity: 'warning',
@@ -131,6 +138,13 @@ export const WRONG_LOG_TIME: TroubleKind = {
   remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
 };
 
+export const FAILING_LEADER_TASK: TroubleKind = {
+  code: 'failing-leader-task',
+  severity: 'warning',
+  costs: 'what the application does on the leader is not done',
+  remedy: 'remove the cause; the task is called again by itself',
+};
+
 export const SERVER_TROUBLES: readonly TroubleKind[] = [
   FAILING_JOB,
   UNUSABLE_FILE,
@@ -144,8 +158,10 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   DIVERGED_REPLAY,
   UNVERIFIED_REPLAY,
   DUPLICATE_SERVER,
+  ABSENT_PEER,
   FAULTY_PEER,
   FAILING_REPAIR,
   FAILING_COMPACTION,
   WRONG_LOG_TIME,
+  FAILING_LEADER_TASK,
 ];

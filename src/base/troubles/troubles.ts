@@ -3,6 +3,7 @@
  * carries the list, and each trouble becomes a finding of `status`, `check`, the dashboard, the metrics and the alerts.
  */
 import { inspect } from 'node:util';
+import { announceChange } from '../changes.ts';
 import { type Clock, systemClock } from '../clock.ts';
 import type { Logger } from '../log.ts';
 import { checkArgument, integer, nested, oneOf, optionsCheck, required, TEXT } from '../options.ts';
@@ -20,9 +21,11 @@ export type Severity = 'bad' | 'warning';
 export interface TroubleKind {
   /** A fixed name, which stays when the trouble gets worse. It is a label of the metric `scriptorium_findings`. */
   readonly code: string;
+  /** How `check` ranks it. */
   readonly severity: Severity;
   /** What follows from it, and what helps; each is a clause without a full stop. */
   readonly costs: string;
+  /** What an operator should do. */
   readonly remedy: string;
   /**
    * What it is about. A worker that has not yet noticed the end of its leadership is not heard about the `cluster`.
@@ -117,6 +120,7 @@ export class Troubles {
     const endsAt = this.#clock.now() + (forMillis ?? 0);
     const isOver = forMillis === undefined ? this.#hasEnded : () => this.#clock.now() >= endsAt;
     this.#reported.set(kind.code, ofKind.set(key, { trouble, isOver }));
+    if (isNew) announceChange();
     if (isNew)
       this.#log[kind.severity === 'bad' ? 'error' : 'warn'](
         { trouble: kind.code, error: trouble.detail },
@@ -130,6 +134,7 @@ export class Troubles {
     const reported = ofKind?.get(key);
     if (reported === undefined || this.#hasEnded()) return;
     ofKind?.delete(key);
+    announceChange();
     if (!reported.isOver()) this.#log.info({ trouble: code, was: reported.trouble.what }, 'a trouble has ended');
   }
 

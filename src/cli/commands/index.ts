@@ -1,73 +1,176 @@
 /**
  * All `scriptorium` commands by their first word, under the headings and in the order of `--help`. Each is loaded when it is
- * needed: all together take twice as long to start as most of them alone. Those of a service are in cli/services, beside
- * the options that it adds to `worker` and `dev`.
+ * called. Those of a service are in cli/services, beside the options that it adds to `worker` and `dev`.
  */
 import type { Command } from '../command.ts';
 
-const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<readonly Command[]>>>>> = {
+type Entry = { readonly summary: string; readonly hidden?: boolean } & (
+  | { command(): Promise<Command> }
+  | { commands(): Promise<readonly Command[]> }
+);
+
+const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   'Run:': {
-    dev: async () => [(await import('./run/dev.ts')).dev],
-    init: async () => [(await import('./run/init.ts')).init],
-    scribe: async () => [(await import('./run/scribe.ts')).scribe],
-    worker: async () => [(await import('./run/worker.ts')).worker],
-    fleet: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
-    demo: async () => [(await import('./run/demo.ts')).demo],
+    dev: {
+      summary: 'run a whole cluster on this machine, and take new code when it is saved',
+      command: async () => (await import('./run/dev.ts')).dev,
+    },
+    node: {
+      summary: 'run a scribe and a worker on one port, alone or with peers',
+      command: async () => (await import('./run/node.ts')).node,
+    },
+    init: {
+      summary: 'make a cluster, or one scribe of it on another host',
+      command: async () => (await import('./run/init.ts')).init,
+    },
+    scribe: {
+      summary: 'keep a copy of the log',
+      command: async () => (await import('./run/scribe.ts')).scribe,
+    },
+    worker: {
+      summary: 'run the state machine, lead or follow',
+      command: async () => (await import('./run/worker.ts')).worker,
+    },
+    fleet: {
+      summary: 'run a cluster on hosts that ssh reaches',
+      commands: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
+    },
+    demo: {
+      summary: 'show a cluster take load, lose its leader and go on',
+      hidden: true,
+      command: async () => (await import('./run/demo.ts')).demo,
+    },
   },
   'Data:': {
-    call: async () => [(await import('../services/typed/commands.ts')).call],
-    state: async () => [(await import('../services/typed/state.ts')).state],
-    log: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
-    timers: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
+    call: {
+      summary: 'run a command or query of a typed state machine',
+      command: async () => (await import('../services/typed/commands.ts')).call,
+    },
+    state: {
+      summary: 'print the live state of a typed state machine, or a part of it',
+      command: async () => (await import('../services/typed/state.ts')).state,
+    },
+    log: {
+      summary: 'append to named logs, read, follow, list or trim them',
+      commands: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
+    },
+    timers: {
+      summary: 'see timers that have thrown, and fire them again',
+      commands: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
+    },
   },
   'Watch:': {
-    status: async () => [(await import('./watch/status.ts')).status],
-    top: async () => [(await import('./watch/top.ts')).top],
-    check: async () => [(await import('./watch/check.ts')).check],
-    inspect: async () => [(await import('./watch/inspect.ts')).inspect],
-    verify: async () => [(await import('./watch/verify.ts')).verify],
+    status: {
+      summary: 'show what the servers of a running cluster say',
+      command: async () => (await import('./watch/status.ts')).status,
+    },
+    top: {
+      summary: 'watch a running cluster: leader, scribes, writes, and what happened',
+      command: async () => (await import('./watch/top.ts')).top,
+    },
+    check: {
+      summary: 'say what is wrong with a running cluster, what it costs, and what to do',
+      command: async () => (await import('./watch/check.ts')).check,
+    },
+    inspect: {
+      summary: "show what a scribe's directory holds",
+      command: async () => (await import('./watch/inspect.ts')).inspect,
+    },
+    verify: {
+      summary: 'check a directory, or compare the logs of a running cluster',
+      command: async () => (await import('./watch/verify.ts')).verify,
+    },
   },
   'Measure:': {
-    bench: async () => [
-      (await import('./measure/bench.ts')).bench,
-      (await import('./measure/bench-compare.ts')).benchCompare,
-    ],
-    tune: async () => [(await import('./measure/tune.ts')).tune],
-    'measure-job': async () => [(await import('./measure/measure-job.ts')).measureJob],
-    stress: async () => [(await import('./measure/stress.ts')).stress],
-    'probe-disk': async () => [(await import('./measure/probe-disk.ts')).probeDiskCommand],
+    bench: {
+      summary: 'measure writes, compared with the disk alone',
+      commands: async () => [
+        (await import('./measure/bench.ts')).bench,
+        (await import('./measure/bench-compare.ts')).benchCompare,
+      ],
+    },
+    tune: {
+      summary: 'find the calls in flight and batch sizes that suit this machine and disk',
+      command: async () => (await import('./measure/tune.ts')).tune,
+    },
+    'measure-job': {
+      summary: 'make the load of bench or tune on this host',
+      hidden: true,
+      command: async () => (await import('./measure/measure-job.ts')).measureJob,
+    },
+    stress: {
+      summary: 'try a cluster under faults, and judge whether it kept its promises',
+      command: async () => (await import('./measure/stress.ts')).stress,
+    },
+    'probe-disk': {
+      summary: 'measure the disk in every write mode',
+      command: async () => (await import('./measure/probe-disk.ts')).probeDiskCommand,
+    },
   },
   'Change:': {
-    members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
-    snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
-    archive: async () => (await import('../services/archive/commands.ts')).ARCHIVE_COMMANDS,
-    redis: async () => (await import('../services/redis/commands.ts')).REDIS_COMMANDS,
-    certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
-    token: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
-    replay: async () => [(await import('./change/replay.ts')).replay],
-    swap: async () => [(await import('./change/swap.ts')).swap],
-    rollback: async () => [(await import('../services/typed/rollback.ts')).rollback],
+    members: {
+      summary: 'list or change the scribes of a running cluster',
+      commands: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
+    },
+    snapshot: {
+      summary: 'take, list or export snapshots of the state machine',
+      commands: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
+    },
+    archive: {
+      summary: 'keep the history outside the cluster, and check it',
+      commands: async () => (await import('../services/archive/commands.ts')).ARCHIVE_COMMANDS,
+    },
+    redis: {
+      summary: 'move data into a cluster with the Redis engine, or out of it',
+      commands: async () => (await import('../services/redis/commands.ts')).REDIS_COMMANDS,
+    },
+    certificate: {
+      summary: 'make and look after the certificates of a cluster',
+      commands: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
+    },
+    token: {
+      summary: 'add, list or remove the tokens of the HTTP port',
+      commands: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
+    },
+    replay: {
+      summary: 'apply the log to new state-machine code, and compare its answers',
+      command: async () => (await import('./change/replay.ts')).replay,
+    },
+    swap: {
+      summary: 'replace the state machine of all workers at one place in the log',
+      command: async () => (await import('./change/swap.ts')).swap,
+    },
+    rollback: {
+      summary: 'take a typed state machine back to before a migration',
+      command: async () => (await import('../services/typed/rollback.ts')).rollback,
+    },
   },
   'Rescue:': {
-    repair: async () => [(await import('./rescue/repair.ts')).repair],
-    skip: async () => [(await import('./rescue/skip.ts')).skip],
-    release: async () => [(await import('../services/logs/commands.ts')).release],
-    'unsafe-recover': async () => [(await import('./rescue/unsafe-recover.ts')).unsafeRecover],
+    repair: {
+      summary: 'say what would make a damaged directory open, and do it when told to',
+      command: async () => (await import('./rescue/repair.ts')).repair,
+    },
+    skip: {
+      summary: 'have all workers skip a log entry that ends their state machines',
+      command: async () => (await import('./rescue/skip.ts')).skip,
+    },
+    release: {
+      summary: 'let records expire and timers fire in a cluster that was restored with --hold',
+      command: async () => (await import('../services/logs/commands.ts')).release,
+    },
+    'unsafe-recover': {
+      summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
+      command: async () => (await import('./rescue/unsafe-recover.ts')).unsafeRecover,
+    },
   },
 };
 
-export interface ListedCommand extends Command {
-  readonly heading: string;
-}
+export const FIRST_WORDS = Object.entries(BY_HEADING).flatMap(([heading, entries]) =>
+  Object.entries(entries).map(([word, entry]) => ({ heading, word, ...entry })),
+);
 
-/** Loads the commands that begin with this word, or all if there are none. */
-export async function loadCommands(firstWord?: string): Promise<readonly ListedCommand[]> {
-  const all = Object.entries(BY_HEADING).flatMap(([heading, loaders]) =>
-    Object.entries(loaders).map(([word, load]) => ({ heading, word, load })),
-  );
-  const named = all.filter(({ word }) => word === firstWord);
-  const loading = (named.length > 0 ? named : all).map(async ({ heading, load }) =>
-    (await load()).map((command) => ({ ...command, heading })),
-  );
-  return (await Promise.all(loading)).flat();
+/** Loads the commands that begin with this word, if there are any. Without a word it loads all. */
+export async function loadCommands(firstWord?: string): Promise<readonly Command[]> {
+  const wanted = FIRST_WORDS.filter(({ word }) => word === (firstWord ?? word));
+  return (await Promise.all(wanted.map((entry) => ('command' in entry ? entry.command() : entry.commands())))).flat();
 }

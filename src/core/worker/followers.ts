@@ -144,14 +144,18 @@ export class Followers {
 
   reconfigure(): void {
     const { configuration, log, now } = this.#state;
+    let hasMoved = false;
     for (const member of membersOf(configuration.configuration)) {
       const key = scribeKey(member.storageUuid);
+      hasMoved ||= (this.#members.get(key) ?? member).address !== member.address;
       this.#members.set(key, member);
       this.#keys.set(member.storageUuid, key);
       if (this.#progress.has(key) || this.#fenced.has(key)) continue;
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
+    // A new scribe answers only once it has copied from the others, so it cannot learn their new addresses from the log.
+    if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
       if (isMember(configuration.configuration, member.storageUuid)) continue;

@@ -9,6 +9,7 @@ const MAX_BACKOFF_MILLIS = 1000;
 /** If a link has lasted at least this many milliseconds before it breaks, the first retry is immediate again. */
 const SETTLED_MILLIS = 1000;
 
+/** How far a link that this server dials has come. `covered`: another link already reaches the same peer. */
 export type WantedState = 'dialling' | 'up' | 'waiting' | 'covered';
 
 /** Starts one attempt to connect. The returned function cancels the attempt or closes the link. */

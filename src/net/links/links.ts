@@ -14,7 +14,7 @@ import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../c
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
 import { entriesIn, PROTOCOL_MIN, protocolOf, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
-import { addressOf, isAnyHost } from '../address.ts';
+import { addressOf, hostAndPort, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
@@ -73,6 +73,7 @@ export interface LinksOptions {
   configuration?(): Configuration | undefined;
 }
 
+/** The connections of one server. */
 export interface LinksStatus {
   /** What serves those links of this node that are not native: `uws`, `ws`, or `tls`, which is ws with certificates. */
   readonly transport: string;
@@ -85,6 +86,7 @@ export interface LinksStatus {
   readonly nativeUnavailableReason?: string | null;
   /** The ids of the servers of the other role whose link is not native at both ends. Absent in the status of an older server. */
   readonly notNativeWith?: readonly string[];
+  /** The servers that it has a link to, with the bytes that wait to be sent to each. */
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
@@ -92,6 +94,7 @@ export interface LinksStatus {
     /** Of the last one or two minutes; null if this side cannot tell. The side that has dialled can. */
     readonly line: TcpStatus | null;
   }[];
+  /** The addresses that it dials, each with the reason of its last failure. */
   readonly wanted: readonly {
     readonly address: string;
     readonly state: WantedState;
@@ -169,8 +172,10 @@ export class Links {
     this.#troubles = options.troubles ?? new Troubles(options.log, options.clock);
     this.#identity = options.identity;
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
+    const servers = options.transport.sharesPort === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
-    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptorBudget('links', wanted) / descriptorsEach));
+    const descriptors = descriptorBudget('links', servers * wanted) / servers;
+    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptors / descriptorsEach));
     const maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
     this.#limiter = new ConnectionLimiter({ capacity: maxLinks, evict: (link) => link.abort() });
     this.#clients = new ClientLimits(maxLinks);
@@ -182,7 +187,7 @@ export class Links {
   /** Opens this node's port. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in (N07). */
   async listen(at: { readonly host: string; readonly port: number }): Promise<Listener> {
     checkHost(at.host, `this ${this.#identity.role}`, this.#options.security ?? LOOPBACK_ONLY);
-    if (isAnyHost(at.host) && this.#identity.address === addressOf(at.host, at.port))
+    if (isAnyHost(at.host) && hostAndPort(this.#identity.address ?? '') === addressOf(at.host, at.port))
       throw new ScriptoriumError('BAD_OPTION', `others cannot find a server at ${at.host}: advertise its address, too`);
     const listener = await this.#options.transport.listen({
       host: at.host,

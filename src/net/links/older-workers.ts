@@ -12,8 +12,11 @@ const MAX_REMEMBERED = 64;
 
 /** A worker whose newest protocol is older than that of the server which tells of it. */
 export interface OlderWorker {
+  /** The worker's name. */
   readonly workerId: string;
+  /** Where it is reached. */
   readonly address: string;
+  /** The newest protocol that it speaks. */
   readonly protocol: number;
   /** For how long it has had no link to this server; null while it has one. */
   readonly absentMillis: number | null;

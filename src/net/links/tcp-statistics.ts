@@ -1,11 +1,13 @@
 /** Tells how many packets a TCP connection has lost lately. Without this, the losses of last month would hide those of today. */
 import type { TcpCounts } from '../../base/socket-handle.ts';
 
+/** What the kernel knows of the quality of a connection. */
 export interface TcpStatus {
   /** How long the kernel waits for an answer of the other machine, or of a proxy in between. */
   readonly roundTripMicros: number;
-  /** Packets in both directions, and how many of them were lost or late. */
+  /** Packets in both directions. */
   readonly packets: number;
+  /** How many of `packets` were lost or late. */
   readonly lostPackets: number;
 }
 

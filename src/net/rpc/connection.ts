@@ -22,6 +22,7 @@ import {
   type Welcome,
 } from '../../wire/handshake.ts';
 import { PROTOCOL_MAX, whyTooNew } from '../../wire/protocols.ts';
+import { hostAndPort, namesWorker, workerAt } from '../address.ts';
 import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
@@ -53,6 +54,8 @@ export const isRefusal = (error: unknown): error is ScriptoriumError =>
 export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> {
   readonly transport: Transport;
   readonly address: string;
+  /** True to reach the worker at `address`, even if a scribe shares its port. */
+  readonly wantsWorker?: boolean;
   readonly identity: LinkIdentity;
   /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
   readonly responseTimeoutMillis?: number;
@@ -70,6 +73,8 @@ export class Connection {
   readonly roundTripMillis: number;
   /** True if the worker has another address than the one that was dialled, as behind a load balancer. */
   readonly isIndirect: boolean;
+  /** True if the server is a worker on a shared port. */
+  readonly sharesPort: boolean;
   /** The newest protocol that both sides speak. */
   readonly protocol: number;
   readonly #link: Link;
@@ -90,7 +95,8 @@ export class Connection {
     const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
-    this.isIndirect = welcome.identity.address !== address;
+    this.isIndirect = hostAndPort(welcome.identity.address ?? '') !== hostAndPort(address);
+    this.sharesPort = namesWorker(welcome.identity.address ?? '');
     this.protocol = welcome.protocol;
     this.#link = link;
     this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
@@ -102,13 +108,14 @@ export class Connection {
   static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const greeting = hello(options.clusterId, options.identity);
-      const failure = (code: ErrorCode, why: string) => new ScriptoriumError(code, `${options.address}: ${why}`);
+      const failure = (code: ErrorCode, why: string) =>
+        new ScriptoriumError(code, `${hostAndPort(options.address)}: ${why}`);
       const giveUp = (): void => {
         stop();
         reject(failure('UNREACHABLE', 'no answer in time'));
       };
       const stop = options.transport.dial({
-        address: options.address,
+        address: options.wantsWorker === true ? workerAt(options.address) : options.address,
         maxFrameBytes: MAX_FRAME_BYTES,
         maxOutboxBytes: MAX_OUTBOX_BYTES,
         opened: (link): LinkHandlers => {

@@ -1,7 +1,7 @@
 /** Rules for the options that name servers and clusters. Without them, a wrong value would break a link much later. */
 
-import { matching, rule } from '../../base/options.ts';
-import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../wire/fields.ts';
+import { matching, type Rule, rule } from '../../base/options.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN, SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 import { LOG_READER } from '../links/permission.ts';
 
 export const ADDRESS = matching('host:port', ADDRESS_PATTERN);
@@ -9,10 +9,15 @@ export const CLUSTER_ID = matching('a cluster id of 32 lower-case hex digits', H
 
 export const ZONE = matching(`a name that matches ${ID_PATTERN.source}`, ID_PATTERN);
 
-export const ADDRESSES = rule(
-  'an array of at least one host:port',
-  (value) => Array.isArray(value) && value.length > 0 && value.every(ADDRESS.accepts),
-);
+const addresses = ({ accepts }: Rule): Rule =>
+  rule(
+    'an array of at least one host:port',
+    (value) => Array.isArray(value) && value.length > 0 && value.every(accepts),
+  );
+
+export const ADDRESSES = addresses(ADDRESS);
+/** Also as a status tells them. */
+export const WORKER_ADDRESSES = addresses(matching('host:port', SERVER_ADDRESS_PATTERN));
 
 export const WORKER_ID = rule(
   `a name that matches ${ID_PATTERN.source} and is not ${LOG_READER}`,

@@ -14,6 +14,7 @@ import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.
 import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 import { ReadWindow, redeem, TicketIssuer } from './tickets.ts';
 
+/** Writes packs to the scribes, and reads ranges of them. */
 export interface PackStore {
   /**
    * Resolves when the pack, of 1 to MAX_PACK_BYTES bytes, is fsynced on a quorum. It is filled up with zeros to whole
@@ -45,6 +46,7 @@ export interface PackStore {
    * A service's store rejects with BAD_OPTION if the catalog is malformed, or would delete a pack that still takes bodies.
    */
   retain(catalog: PackCatalog): Promise<void>;
+  /** Closes its connections to the scribes. */
   close(): void;
 }
 

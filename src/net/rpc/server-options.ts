@@ -1,8 +1,10 @@
 /** The options that scribes and workers have in common. */
 import type { Logger } from '../../base/log.ts';
-import { BOOLEAN, LOGGER, oneOf, type Rules, required, TEXT } from '../../base/options.ts';
+import { BOOLEAN, LOGGER, OBJECT, oneOf, type Rules, required, TEXT } from '../../base/options.ts';
+import { addressOf, workerAt } from '../address.ts';
 import type { TransportChoice } from '../links/transport/select.ts';
 import { type OpenedSecurity, openSecurity, type SharingSecurity, TLS } from '../security.ts';
+import type { PortShare } from '../shared-port.ts';
 import { ADDRESS, ZONE } from './option-rules.ts';
 
 /** Where a scribe or a worker listens, who may connect, and where it logs. */
@@ -40,6 +42,11 @@ export interface ServerOptions {
    * @defaultValue none: nothing is logged
    */
   readonly logger?: Logger;
+  /**
+   * Where the connections come from, if `host` and `port` are those of a shared port.
+   * @internal
+   */
+  readonly share?: PortShare | undefined;
 }
 
 export const SERVER_RULES: Rules<ServerOptions> = {
@@ -50,7 +57,16 @@ export const SERVER_RULES: Rules<ServerOptions> = {
   insecure: BOOLEAN,
   transport: oneOf('auto', 'uws', 'ws'),
   logger: LOGGER,
+  share: OBJECT,
 };
+
+/** Where others reach a server. */
+export function advertisedBy(
+  options: Pick<ServerOptions, 'host' | 'advertise'> & { port: number; share?: PortShare | undefined },
+): string {
+  const address = options.advertise ?? addressOf(options.host, options.port);
+  return options.share?.role === 'worker' ? workerAt(address) : address;
+}
 
 export async function openServerSecurity(options: SharingSecurity<ServerOptions>): Promise<OpenedSecurity> {
   const { tls, insecure = false, logger } = options;

@@ -5,6 +5,7 @@ import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { ClientCall } from '../../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import { hostAndPort, workerAt } from '../address.ts';
 import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Access, Security } from '../security.ts';
@@ -86,14 +87,20 @@ export const askStatus = (address: string, access: Access): Promise<ScribeStatus
 export async function askStatusAndClock(
   address: string,
   access: Access,
-): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading }> {
+): Promise<{
+  readonly status: ScribeStatus | WorkerStatus;
+  readonly clock: ClockReading;
+  readonly sharesPort: boolean;
+}> {
   const connection = await connectTo(address, access);
   const askedMillis = systemClock.wallMillis();
   const status = await statusOver(connection).finally(() => connection.close());
-  if (!hasAllParts(status)) throw new ScriptoriumError('UNREACHABLE', `${address}: its status is malformed`);
+  if (!hasAllParts(status))
+    throw new ScriptoriumError('UNREACHABLE', `${hostAndPort(address)}: its status is malformed`);
   const answeredMillis = systemClock.wallMillis();
   const aheadMillis = status.host.wallMillis - (askedMillis + answeredMillis) / 2;
-  return { status, clock: { aheadMillis, withinMillis: Math.abs(answeredMillis - askedMillis) / 2 } };
+  const clock = { aheadMillis, withinMillis: Math.abs(answeredMillis - askedMillis) / 2 };
+  return { status, clock, sharesPort: connection.sharesPort };
 }
 
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
@@ -114,7 +121,7 @@ function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
 /** The message of an error, with the address of the server that it is about. */
 export function reasonAt(address: string, error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error);
-  return reason.includes(address) ? reason : `${address}: ${reason}`;
+  return reason.includes(hostAndPort(address)) ? reason : `${address}: ${reason}`;
 }
 
 /** Null if the answer is no JSON object. */
@@ -211,7 +218,7 @@ export const scribeStatus = (address: string, access: Access = ANYBODY): Promise
  * @throws Never.
  */
 export const workerStatus = (address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> =>
-  askedAt(address, askStatus(address, access)).then(workerIn);
+  askedAt(address, askStatus(workerAt(address), access)).then(workerIn);
 
 export interface PeerAnswer<Status> {
   readonly address: string;
@@ -267,7 +274,7 @@ export async function awaitLeader(
   workers: readonly string[],
   { access = firstCluster(), signal, timeoutMillis = TIMEOUT_MILLIS, onReplay }: AwaitLeaderOptions = {},
 ): Promise<WorkerStatus> {
-  const known = new Set(workers);
+  const known = new Set(workers.map(workerAt));
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
   const since = systemClock.now();
   let end = since + timeoutMillis;
@@ -287,7 +294,7 @@ export async function awaitLeader(
     if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
       return leader;
     reasons = statuses.map(({ workerId, notReady }) => `; ${workerId}: ${notReady}`).join('');
-    for (const status of statuses) if (status.leader !== null) known.add(status.leader.address);
+    for (const status of statuses) if (status.leader !== null) known.add(workerAt(status.leader.address));
     const appliedIndex = Math.max(0, ...statuses.map((status) => status.appliedIndex));
     const tailIndex = Math.max(0, ...statuses.map((status) => status.tailIndex));
     if (appliedIndex > before.appliedIndex || tailIndex > before.tailIndex) {

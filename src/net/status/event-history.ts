@@ -14,8 +14,11 @@ import { LOG_READER } from '../links/permission.ts';
  */
 export type EventKind = 'leader' | 'election' | 'lost' | 'linked' | 'snapshot' | 'fault';
 
+/** Something that a server remembers for the cluster's timeline. */
 export interface PastEvent {
+  /** What has happened. */
   readonly kind: EventKind;
+  /** How long ago. An age needs no agreement between clocks. */
   readonly ageMillis: number;
   /** Id of another worker or scribe; empty for what concerns this server alone. */
   readonly who: string;
@@ -23,13 +26,14 @@ export interface PastEvent {
   readonly term: number;
   /**
    * More about it, in words. For a `leader`: `elected` or `handed over`, if this server is the leader, else empty. For
-   * `lost`: `worker` or `scribe`.
+   * `lost` and `linked`: `worker` or `scribe`.
    */
   readonly detail: string;
 }
 
 /** What a server did in equal intervals, the oldest first. */
 export interface Activity {
+  /** The length of each interval. */
   readonly intervalMillis: number;
   /** Time since the end of the newest interval. */
   readonly ageMillis: number;
@@ -37,16 +41,19 @@ export interface Activity {
   readonly amounts: readonly number[];
   /** On a worker, how long its batches took to commit. On a scribe, how long its disk took for a write. 0 without any. */
   readonly p50Micros: readonly number[];
+  /** The 99th percentile of the latency in each interval. */
   readonly p99Micros: readonly number[];
   /** The longest of them. Under load, the few batches that waited through an outage are fewer than 1 %. */
   readonly maxMicros: readonly number[];
 }
 
+/** The recent past of a server. It is kept in memory, so a restart empties it. */
 export interface HistoryStatus {
   /** How long this server has been running. It knows of no earlier event. */
   readonly runsMillis: number;
   /** The oldest first. At most 16 of each kind are kept. */
   readonly events: readonly PastEvent[];
+  /** Its load and latency over time. */
   readonly activity: Activity;
 }
 
@@ -99,7 +106,8 @@ export class History {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
     if (name === LOG_READER) return; // comes and goes
     this.#names.set(key, { name, role: peer.role });
-    if (this.#lost.delete(name)) this.note('linked', { who: name });
+    // The scribe and the worker of a node have the same name.
+    if (this.#lost.delete(`${peer.role} ${name}`)) this.note('linked', { who: name, detail: peer.role });
   }
 
   linkDown(key: PeerKey): void {
@@ -107,7 +115,7 @@ export class History {
     this.#names.delete(key);
     if (name === undefined) return;
     if (this.#lost.size >= KEPT_EVENTS) this.#lost.clear();
-    this.#lost.add(name);
+    this.#lost.add(`${role} ${name}`);
     this.note('lost', { who: name, detail: role });
   }
 

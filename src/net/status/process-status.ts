@@ -7,16 +7,21 @@ import { PROTOCOL_MAX } from '../../wire/protocols.ts';
 import { descriptorLimit } from '../descriptor-budget.ts';
 import type { Security } from '../security.ts';
 
+/** The machine and the process of a server. */
 export interface HostStatus {
   /** The name of the machine, the model of its processor, and how many cores this process may use. */
   readonly name: string;
+  /** The processor's model. */
   readonly cpu: string;
+  /** The number of logical processors. */
   readonly cores: number;
   /** The memory of the machine, and the version of its kernel. */
   readonly memoryBytes: number;
+  /** The release of the operating system's kernel. */
   readonly kernel: string;
   /** The version of Scriptorium, and that of Node. */
   readonly version: string;
+  /** The version of Node.js. */
   readonly node: string;
   /** The newest protocol that the server speaks. */
   readonly protocol: number;

@@ -32,15 +32,21 @@ export interface ServiceFinding extends Omit<Trouble, 'what'> {
 
 /** One figure at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
 export interface StatusTile {
+  /** What is measured. */
   readonly label: string;
+  /** The figure, formatted for people. */
   readonly value: string;
+  /** A few words beside the figure. */
   readonly note: string;
+  /** Decides the tile's colour. */
   readonly health: Health;
 }
 
 /** A table on the dashboard and in `top`. */
 export interface StatusTable {
+  /** Shown above the table. */
   readonly title: string;
+  /** The heading of each column. */
   readonly head: readonly string[];
   /** `why`: more about what is wrong with the row, or the empty string. */
   readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
@@ -50,19 +56,24 @@ export interface StatusTable {
 export interface ServiceStatus {
   /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. Bug reports keep only numbers and booleans. */
   readonly figures?: object;
+  /** What is wrong, for `check`. */
   readonly findings?: readonly ServiceFinding[];
   /**
    * What `scriptorium status` prints.
    * @defaultValue one line with the name of the service, and those of its figures that are no objects or arrays
    */
   readonly lines?: readonly string[];
+  /** Figures for the top of the dashboard and of `top`. */
   readonly tiles?: readonly StatusTile[];
+  /** Tables for the dashboard and for `top`. */
   readonly tables?: readonly StatusTable[];
 }
 
 /** One time series of a metric, with its value now. */
 export interface MetricSample {
+  /** What tells this series from the others of its metric. */
   readonly labels?: Readonly<Record<string, string>>;
+  /** In the unit that the metric's name ends with. */
   readonly value: number;
 }
 
@@ -70,9 +81,11 @@ export interface MetricSample {
 export interface ServiceMetric {
   /** Letters, digits and `_`, as are the names of labels. A metric whose name another one has is left out. */
   readonly name: string;
+  /** A counter only grows while its process runs. A gauge may also fall. */
   readonly type: 'gauge' | 'counter';
   /** What it measures, in a sentence. */
   readonly help: string;
+  /** One for each set of labels. */
   readonly samples: readonly MetricSample[];
 }
 

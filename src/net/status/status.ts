@@ -13,6 +13,7 @@ import type { SparesStatus } from './zones.ts';
 
 /** An object that a scribe does not have whole. */
 export interface IncompleteObject {
+  /** The id under which scribes store it. */
   readonly id: string;
   /** `snapshot`, without an index, if the damage does not let the scribe tell. */
   readonly kind: 'snapshot' | 'bundle';
@@ -22,7 +23,9 @@ export interface IncompleteObject {
 
 /** The snapshots and bundles of code on a scribe's disk. */
 export interface ObjectsStatus {
+  /** How many the scribe has. */
   readonly held: number;
+  /** Their total size. */
   readonly bytes: number;
   /** At most 16. They are repaired from the other scribes. */
   readonly damaged: readonly IncompleteObject[];
@@ -36,14 +39,17 @@ export interface ObjectsStatus {
 
 /** The packs on a scribe's disk: the bodies of commands, and the older records of named logs. */
 export interface PacksStatus {
+  /** How many the scribe has. */
   readonly held: number;
+  /** Their total size. */
   readonly bytes: number;
   /** Bytes of packs that this scribe wants to leave to the archive; 0 without tiering. Absent in older versions. */
   readonly excessBytes?: number;
   /** Bytes of cold packs that it would take back. Absent in older versions. */
   readonly spareBytes?: number;
-  /** Number of packs that this scribe lacks, and of those that it cannot read whole. It gets both from the other scribes. */
+  /** Number of packs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
+  /** Number of packs that it cannot read whole. It gets them from the other scribes. */
   readonly damaged: number;
   /** Number of damaged packs that were replaced since this scribe started. */
   readonly repaired: number;
@@ -53,8 +59,9 @@ export interface PacksStatus {
   readonly lastError: string | null;
 }
 
-/** Members and quorum sizes of the cluster. `index` is the log entry that holds them, or 0 if there is none. */
+/** Members and quorum sizes of the cluster. */
 export interface IndexedConfiguration extends Configuration {
+  /** The log entry that holds this configuration, or 0 if there is none. */
   readonly index: number;
 }
 
@@ -66,12 +73,17 @@ export interface SettingsStatus {
   readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
 }
 
+/** What a scribe reports of itself. */
 export interface ScribeStatus extends SettingsStatus {
+  /** The name by which operators know it. */
   readonly scribeId: string;
+  /** The id of its directory, by which its vote counts. */
   readonly storageUuid: string;
+  /** Where it is reached, as `host:port`. */
   readonly address: string;
   /** Absent if the scribe has no zone. */
   readonly zone?: string;
+  /** The highest term that it knows. */
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
   readonly leader: { readonly workerId: string; readonly address: string } | null;
@@ -79,7 +91,9 @@ export interface ScribeStatus extends SettingsStatus {
   readonly workers: readonly { readonly workerId: string; readonly address: string }[];
   /** The last entry that was dropped from the start of the log; 0 and 0 if the log has its first entry. */
   readonly logStart: EntryId;
+  /** The last entry of its log, which may not be durable yet. */
   readonly tail: EntryId;
+  /** Its log is fsynced up to this entry. */
   readonly durableIndex: number;
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
@@ -91,6 +105,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly archivedIndex?: number;
   /** Free space in the file system of this disk; null if the system did not tell yet. */
   readonly freeBytes: number | null;
+  /** How far it knows the log to be committed. The leader may be further. */
   readonly commitIndex: number;
   /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
   readonly state: Standing | 'failed';
@@ -100,7 +115,9 @@ export interface ScribeStatus extends SettingsStatus {
   readonly configuration: IndexedConfiguration;
   /** `device`: as in `nvme0n1 (Samsung SSD 990, write back)`; null if the system does not tell. */
   readonly disk: { readonly fileSystem: string; readonly device: string | null };
+  /** True if its writes bypass the page cache. */
   readonly directIo: boolean;
+  /** How it makes a block durable. */
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
   readonly written: { readonly bytes: number; readonly syncs: number };
@@ -117,16 +134,21 @@ export interface ScribeStatus extends SettingsStatus {
    * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
+  /** Its snapshots and bundles of code. */
   readonly objects: ObjectsStatus;
+  /** Its bodies of commands, and older records of named logs. */
   readonly packs: PacksStatus;
   /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
   readonly troubles?: readonly Trouble[];
+  /** Its connections. */
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
   readonly electionTimeoutMillis: number;
   /** Longest lease that this scribe promises to a leader, in milliseconds (R22); 0: no leases. */
   readonly maxLeaseMillis: number;
+  /** Its recent events and load. */
   readonly history: HistoryStatus;
+  /** Its machine and process. */
   readonly host: HostStatus;
   /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
   readonly durabilityWarning: string | null;
@@ -138,7 +160,9 @@ export interface DiskTimes {
   readonly maxMicros: number;
 }
 
+/** A scribe as the leader sees it. */
 export interface FollowingScribe {
+  /** The scribe's name. */
   readonly scribeId: string;
   /** The last entry that it has reported as durable. */
   readonly durableIndex: number;
@@ -158,17 +182,23 @@ export interface SnapshotsStatus {
   readonly logBytes: number | null;
 }
 
+/** What a worker reports of itself and of the cluster. */
 export interface WorkerStatus extends SettingsStatus, ServicesStatus {
+  /** The name by which operators know it. */
   readonly workerId: string;
+  /** A random id of this start of the worker. */
   readonly incarnation: string;
+  /** The cluster that it belongs to. */
   readonly clusterId: string;
-  /** The zone of this worker, and the one in which it wants the leader. Absent if not set. */
+  /** The zone of this worker. Absent if not set. */
   readonly zone?: string;
+  /** The zone in which it wants the leader. Absent if not set. */
   readonly leaderZone?: string;
   /** The zones that scribes have last told, by storage uuid. Absent if this worker has neither a zone nor spares. */
   readonly scribeZones?: Readonly<Record<string, string | null>>;
   /** Absent if this worker has no spares. */
   readonly spares?: SparesStatus;
+  /** The name of its state machine. */
   readonly machine: string;
   /** The hash of the code that runs, which the log names. For a state machine of this package, its version. */
   readonly code: string;
@@ -186,30 +216,39 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly digests: readonly StateDigest[];
   /** Number of clients' sessions in the state (C01). */
   readonly sessions: number;
+  /** How its snapshots fare. */
   readonly snapshots: SnapshotsStatus;
   /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
   readonly troubles?: readonly Trouble[];
+  /** Whether it leads. */
   readonly role: Role;
+  /** The highest term that it knows. */
   readonly term: number;
   /** True if this worker leads because the previous leader handed leadership over. */
   readonly tookOver: boolean;
+  /** Null while it knows no leader. */
   readonly leader: { readonly workerId: string; readonly address: string } | null;
   /** Why this worker cannot serve calls now, as readable text; null if it can. */
   readonly notReady: string | null;
   /** Other workers that have a connection to this worker. On the leader, these are all other running workers. */
   readonly workers: readonly { readonly workerId: string; readonly address: string }[];
+  /** The scribes and quorum sizes, as far as it knows them. */
   readonly configuration: IndexedConfiguration;
   /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
   readonly haltedAt: number | null;
   /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
   readonly missing: MissingEntry | null;
+  /** The last entry of its log, which may not be committed yet. */
   readonly tailIndex: number;
+  /** How far it knows the log to be committed. */
   readonly commitIndex: number;
   /** The commit index of up to two seconds ago. A scribe that lacks this entry lags. */
   readonly settledIndex: number;
+  /** The last entry that its state includes. */
   readonly appliedIndex: number;
   /** Timing as leader, in milliseconds: heartbeat interval, and silence after which this leader counts as lost (R8). */
   readonly heartbeatMillis: number;
+  /** How long a leader may be silent before an election. */
   readonly electionTimeoutMillis: number;
   /** Leader lease in milliseconds (R22); 0: no lease. `held`: the leader can now serve reads without asking scribes. */
   readonly lease: { readonly millis: number; readonly held: boolean };
@@ -217,12 +256,15 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly links: LinksStatus | null;
   /** Batches that this leader has sent and that are not committed yet, and how many there may be. */
   readonly batchesInFlight: number;
+  /** The limit of `batchesInFlight`. */
   readonly maxBatchesInFlight: number;
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
   /** For each stage of a write: microseconds → how many batches have spent about that long in it since the start. */
   readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
+  /** Its recent events and load. */
   readonly history: HistoryStatus;
+  /** Its machine and process. */
   readonly host: HostStatus;
 }
 

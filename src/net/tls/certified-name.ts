@@ -8,8 +8,11 @@ import { HEX_128, ID_PATTERN } from '../../wire/fields.ts';
 /** What a certificate allows. An admin may do all that a client may, and also change the cluster. */
 export type CertifiedRole = 'scribe' | 'worker' | 'client' | 'admin';
 
+/** Who a certificate says that its holder is. */
 export interface CertifiedName {
+  /** The only cluster in which the certificate counts. */
   readonly clusterId: string;
+  /** Decides what the holder may do. */
   readonly role: CertifiedRole;
   /** The id of the scribe or worker, or the name of the client. */
   readonly id: string;

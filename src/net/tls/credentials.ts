@@ -43,8 +43,11 @@ const MEMORY = 'memory';
 
 /** The texts of `tls.key`, `tls.crt` and `ca.crt`. */
 export interface CertificateFiles {
+  /** The private key, as PEM. */
   readonly key: string;
+  /** The holder's certificates, as PEM. */
   readonly certificates: string;
+  /** The authorities that it trusts, as PEM. */
   readonly bundle: string;
 }
 
@@ -154,6 +157,7 @@ interface Guarded {
  * @throws BAD_CERTIFICATE from the methods that load or check one.
  */
 export class Credentials {
+  /** Where the files are read from. */
   readonly directory: string;
   readonly #log: Logger;
   /** Their own list, since several servers of a process may share them. */
@@ -188,6 +192,7 @@ export class Credentials {
     return new Credentials(MEMORY, log, materialOf(MEMORY, files), null);
   }
 
+  /** Takes these texts in place of the current ones, and tells the listeners of `onChange`. */
   replace(files: CertificateFiles): void {
     this.#material = materialOf(MEMORY, files);
     this.#changed();
@@ -267,7 +272,12 @@ export class Credentials {
     const endsMillis = endOfConnection(chain);
     this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
     this.#scheduleExpiry(endsMillis);
-    socket.once('close', () => this.#guarded.delete(socket));
+    socket.once('close', () => {
+      this.#guarded.delete(socket);
+      if (this.#guarded.size > 0) return;
+      this.#expiryTimer?.cancel();
+      this.#expiryTimer = null;
+    });
     return name;
   }
 

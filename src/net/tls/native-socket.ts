@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { addon, type NativeTlsSession } from '../../base/addon/addon.ts';
+import { NATIVE_PROTOCOL } from '../first-bytes.ts';
 
 /** What is used of a connection with TLS before it carries anything. */
 export type SecureSocket = Duplex &
@@ -14,24 +15,7 @@ export type SecureSocket = Duplex &
     readonly authorizationError: unknown;
   };
 
-/** A dialler offers this by ALPN. No server selects it: it only tells a port who is to serve the handshake. */
-const PROTOCOL_NAME = 'scriptorium-native';
-/** The whole extension (RFC 7301 §3.1), since the name alone may also be part of a host's name. */
-const OFFER = Buffer.concat([
-  Uint8Array.of(0, 16, 0, PROTOCOL_NAME.length + 3, 0, PROTOCOL_NAME.length + 1, PROTOCOL_NAME.length),
-  Buffer.from(PROTOCOL_NAME),
-]);
-const RECORD_HEADER_BYTES = 5;
-/** Several times what a native dialler sends. */
-const MAX_HELLO_BYTES = 8192;
 const NOTHING = Buffer.alloc(0);
-
-/** Whether the first bytes of a TLS handshake come from a native dialler; undefined if more are needed to tell. */
-export function isNativeHello(first: Buffer): boolean | undefined {
-  if (first.includes(OFFER)) return true;
-  if (first.length < RECORD_HEADER_BYTES) return undefined;
-  return first.length < Math.min(RECORD_HEADER_BYTES + first.readUInt16BE(3), MAX_HELLO_BYTES) ? undefined : false;
-}
 
 /** Node's names for those of OpenSSL's verdicts on a certificate (`X509_V_ERR_…`) that explain.ts knows. */
 const VERDICTS: ReadonlyMap<number, string> = new Map([
@@ -77,15 +61,15 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #certificate: X509Certificate | undefined;
   #isEstablished = false;
 
-  /** `serverName`: for a dialler, the host's name or an empty text; null for an acceptor. */
-  constructor(below: Socket, settings: SecureContextOptions, serverName: string | null) {
+  /** `serverName`: for a dialler, the host's name or an empty text; null for an acceptor. `protocol`: what a dialler offers. */
+  constructor(below: Socket, settings: SecureContextOptions, serverName: string | null, protocol = NATIVE_PROTOCOL) {
     super({ allowHalfOpen: true });
     this.below = below;
     this.#isDialled = serverName !== null;
     below.on('error', (error) => this.destroy(error)).on('close', () => this.destroy());
     below.on('end', () => this.#ended()).on('data', this.#received);
     try {
-      this.#session = new (addon().NativeTlsSession)(contextOf(settings), this.#isDialled, serverName, PROTOCOL_NAME);
+      this.#session = new (addon().NativeTlsSession)(contextOf(settings), this.#isDialled, serverName, protocol);
     } catch (error) {
       this.destroy(error as Error);
     }

@@ -1,5 +1,6 @@
 /** Client calls that wait for an answer. One timer checks all deadlines: a timer per call would cost too much. */
 
+import { onAbort } from '../../base/abort.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { OptionsCheck } from '../../base/options.ts';
@@ -73,8 +74,7 @@ export class Call<T> {
   isSynthetic = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
-  /** Called when the call ends, however it does. */
-  ended: (() => void) | null = null;
+  #ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
   #isInDoubt = false;
   #session: Session | null = null;
@@ -83,8 +83,7 @@ export class Call<T> {
   readonly #convert: (answer: T) => unknown;
   readonly #resolve = resolveNewest;
   readonly #reject = rejectNewest;
-  #signal: AbortSignal | undefined;
-  #abort: (() => void) | undefined;
+  #ignoreSignal: (() => void) | undefined;
   #settled = false;
   #refusal: ScriptoriumError | null = null;
   #awaited: Call<never> | null = null;
@@ -104,15 +103,27 @@ export class Call<T> {
     this.evenIfFull = evenIfFull;
     this.beganAt = systemClock.now();
     this.deadlineAt = this.beganAt + deadlineMillis;
-    this.#signal = signal;
-    if (this.#signal === undefined) return;
-    const abort = (): void => this.giveUp('aborted', 'ABORTED');
-    this.#signal.addEventListener('abort', abort);
-    this.#abort = abort;
+    if (signal !== undefined) this.#ignoreSignal = onAbort(signal, () => this.giveUp('aborted', 'ABORTED'));
   }
 
   get settled(): boolean {
     return this.#settled;
+  }
+
+  get mayAbort(): boolean {
+    return this.#ignoreSignal !== undefined;
+  }
+
+  /** Calls `callback` when the call ends, however it does. */
+  onEnd(callback: () => void): void {
+    const earlier = this.#ended;
+    this.#ended =
+      earlier === null
+        ? callback
+        : () => {
+            earlier();
+            callback();
+          };
   }
 
   /** True if the call may have taken effect, or may still do so. Otherwise its outcome is `not-executed`. */
@@ -161,18 +172,13 @@ export class Call<T> {
     this.#reject(isWrong ? inDoubt(error) : error);
   }
 
-  /**
-   * Retries a call that failed without effect, and a numbered call also if its answer was lost. STATE_MACHINE_FAILED is
-   * final: a retry could crash other workers.
-   */
+  /** Retries a call that failed without effect, and a numbered call also if its answer was lost. */
   retry(error: unknown, pauseMillis: number, again: () => void): void {
     if (this.#settled) return;
     const typed = isScriptoriumError(error) ? error : null;
     const harmless = !this.sent || typed?.outcome === 'not-executed';
-    const lostAnswer = typed?.code === 'CONNECTION_LOST' || typed?.code === 'LEADERSHIP_LOST';
-    const passing = typed?.retriable === true || lostAnswer;
     const mayRepeat = this.#session !== null || this.isSynthetic;
-    if (!(harmless || (lostAnswer && mayRepeat)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
+    if (!(harmless || (isLostAnswer(typed) && mayRepeat)) || !mayPass(error)) {
       this.reject(error);
       return;
     }
@@ -228,8 +234,8 @@ export class Call<T> {
     this.#settled = true;
     this.#calls.delete(this);
     this.#session?.end(this.#sequence);
-    this.ended?.();
-    if (this.#abort !== undefined) this.#signal?.removeEventListener('abort', this.#abort);
+    this.#ended?.();
+    this.#ignoreSignal?.();
     return true;
   }
 }
@@ -300,12 +306,13 @@ export class Calls {
   /** Schedule the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
-      this.#cancelSweep = systemClock.soon(() => this.#sweep());
+      // Not later: a handler may block the event loop before the sweep, and answers that come meanwhile are still unread.
+      const now = systemClock.now();
+      this.#cancelSweep = systemClock.soon(() => this.#sweep(now));
     });
   }
 
-  #sweep(): void {
-    const now = systemClock.now();
+  #sweep(now: number): void {
     this.#each((call) => {
       if (call.deadlineAt <= now) call.giveUp('the deadline passed', 'DEADLINE_EXCEEDED');
     });
@@ -313,6 +320,13 @@ export class Calls {
     else this.#sweepLater();
   }
 }
+
+const isLostAnswer = (error: ScriptoriumError | null): boolean =>
+  error?.code === 'CONNECTION_LOST' || error?.code === 'LEADERSHIP_LOST';
+
+/** Whether a later attempt may succeed. STATE_MACHINE_FAILED is final: a retry could crash other workers. */
+export const mayPass = (error: unknown): boolean =>
+  isScriptoriumError(error) && (error.retriable || isLostAnswer(error)) && error.code !== 'STATE_MACHINE_FAILED';
 
 const inDoubt = (error: ScriptoriumError): ScriptoriumError =>
   new ScriptoriumError(error.code, `${error.message}; an earlier attempt may have taken effect`, {

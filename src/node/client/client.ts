@@ -3,15 +3,16 @@
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { systemClock } from '../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
-import { BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
+import { ANYTHING, BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import type { MembershipChange } from '../../core/membership.ts';
+import { workerAt } from '../../net/address.ts';
 import { callerKey } from '../../net/links/client-limits.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
-import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { CLUSTER_ID, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { TicketReader } from '../../net/rpc/tickets.ts';
@@ -25,6 +26,7 @@ import { rangesIn } from '../../wire/pack.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
 import { blocksOf, TICKET } from '../../wire/ticket.ts';
+import type { ClientSecurity } from './by-secret.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkBytes, checkChange, checkQuery } from './commands.ts';
 import type { EncodedCommands } from './encoded-commands.ts';
@@ -43,7 +45,7 @@ import type { Proposed } from './results.ts';
 
 /** Options of `Client.connect`. */
 export interface ClientOptions {
-  /** Workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
+  /** Nodes or workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
   readonly workers: readonly string[];
   /**
    * Learn up to 32 other workers, in case all of `workers` are gone. If false, the client learns only the leader.
@@ -66,6 +68,12 @@ export interface ClientOptions {
    * @defaultValue none: no TLS
    */
   readonly tls?: string | undefined;
+  /**
+   * Instead of `tls`: the `secret` of the nodes, from which the client makes its own certificate. Its holder can do everything, so
+   * give a program that you trust less a certificate from `scriptorium certificate from-secret`.
+   * @defaultValue none
+   */
+  readonly secret?: string | Uint8Array | undefined;
   /**
    * Zone of this client. Reads, followers of logs and watched queries go to a ready worker in it, once one is found.
    * They stay linearizable.
@@ -91,7 +99,7 @@ const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER
 const CHANGE_DEADLINE_MILLIS = 60_000;
 
 const checkOptions = optionsCheck<ClientOptions>({
-  workers: required(ADDRESSES),
+  workers: required(WORKER_ADDRESSES),
   discover: BOOLEAN,
   responseTimeoutMillis: rule(
     'a number of milliseconds, 100 to 60000',
@@ -99,6 +107,7 @@ const checkOptions = optionsCheck<ClientOptions>({
   ),
   clusterId: CLUSTER_ID,
   tls: TLS,
+  secret: ANYTHING, // a rule would quote it
   zone: ZONE,
 });
 
@@ -133,7 +142,7 @@ export class Client implements LogService {
     options: SharingSecurity<ClientOptions>,
     transport: Transport,
     access: Access,
-    release: () => void,
+    { release, beforeDial }: ClientSecurity,
   ) {
     this.#releaseSecurity = release;
     const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
@@ -143,6 +152,7 @@ export class Client implements LogService {
     this.#finder = new LeaderFinder(options.workers, {
       transport,
       access,
+      beforeDial,
       discover: options.discover ?? true,
       responseTimeoutMillis,
       identity: { role: 'client', id: 'client', key: callerKey(access.security), address: null },
@@ -160,15 +170,20 @@ export class Client implements LogService {
   static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
   static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
     checkOptions(options);
-    const { security: opened, release } = await openSecurity(options.tls);
-    const security = { isApplication: true, ...opened };
+    const { clusterId, secret, tls } = options;
+    if (secret !== undefined && tls !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', 'secret: it does not go with tls');
+    const opened =
+      secret === undefined
+        ? await openSecurity(tls)
+        : await (await import('./by-secret.ts')).openSecret(secret, clusterId);
+    const security = { isApplication: true, ...opened.security };
     try {
-      const { clusterId } = options;
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);
       const access = clusterId === undefined ? firstCluster(security) : { clusterId, security };
-      return new Client(options, await selectTransport('ws', security), access, release); // only ws can dial
+      return new Client(options, await selectTransport('ws', security), access, opened); // only ws can dial
     } catch (error) {
-      release();
+      opened.release();
       throw error;
     }
   }
@@ -226,7 +241,7 @@ export class Client implements LogService {
     checkBytes('a ticket', ticket);
     const decoded = TICKET.decode(ticket);
     const piece = await this.#calls.start<Uint8Array>(options, (call) => {
-      call.ended = () => systemClock.now() >= call.deadlineAt && this.#tickets.abort();
+      call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tickets.abort());
       const throughWorker = async (error: unknown): Promise<Uint8Array> => {
         if (!this.#tickets.isCutOff || call.settled) throw error;
         const connection = this.#near?.connection() ?? (await this.#finder.connection());
@@ -521,7 +536,9 @@ class NearWorker {
     const { access, responseTimeoutMillis, addresses } = this.#options;
     const { signal } = this.#closing;
     for (const address of shuffled(addresses())) {
-      const connection = await connectTo(address, access, { responseTimeoutMillis, signal }).catch(() => null);
+      const connection = await connectTo(workerAt(address), access, { responseTimeoutMillis, signal }).catch(
+        () => null,
+      );
       if (connection !== null && (await this.#suits(connection)) && !signal.aborted) {
         this.#connection = connection;
         return;

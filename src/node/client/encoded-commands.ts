@@ -17,17 +17,21 @@ const RELEASED = Buffer.alloc(0);
 
 export class EncodedCommands {
   #buffer: Buffer;
-  #end = 0;
-  count = 0;
+  readonly #isPooled: boolean;
+  #end: number;
+  count: number;
   /** Of its one command. Each piece has room for the proposal in front of it, so that it is sent from where it is. */
   body: Body | undefined;
   /** True while a link may read the pieces. They are then neither written to nor reused. */
   isBodyLent = false;
   #bodyMemory: Buffer[] | null = null;
 
-  /** `expectedBytes`: the size to begin with. It grows as needed. */
-  constructor(expectedBytes: number) {
-    this.#buffer = pool.take(expectedBytes);
+  /** Takes the size to begin with, which grows as needed; or the `section` and `count` of another, to which nothing is added. */
+  constructor(from: number | Buffer, count = 0) {
+    this.#isPooled = typeof from === 'number';
+    this.#buffer = typeof from === 'number' ? pool.take(from) : from;
+    this.#end = this.#isPooled ? 0 : this.#buffer.length;
+    this.count = count;
   }
 
   /** Throws BAD_OPTION or TOO_LARGE. */
@@ -50,6 +54,11 @@ export class EncodedCommands {
   /** Size in a frame or batch, with the session header. */
   get bytes(): number {
     return SESSION_HEADER_BYTES + this.#end;
+  }
+
+  /** Valid until `release`. */
+  get section(): Buffer {
+    return this.#buffer.subarray(0, this.#end);
   }
 
   /** `command` must have been checked. */
@@ -78,12 +87,12 @@ export class EncodedCommands {
 
   writeTo(writer: EntryWriter, session: SessionHeader | null): void {
     assert(this.#buffer !== RELEASED, 'the commands of a call that has ended are not sent');
-    writer.appendSection(this.#buffer.subarray(0, this.#end), this.count, session);
+    writer.appendSection(this.section, this.count, session);
   }
 
   /** Gives the memory to later calls. */
   release(): void {
-    pool.give(this.#buffer);
+    if (this.#isPooled) pool.give(this.#buffer);
     this.#buffer = RELEASED;
     if (this.#bodyMemory !== null && !this.isBodyLent)
       for (const buffer of this.#bodyMemory.splice(0)) bodyPool.give(buffer);

@@ -3,6 +3,7 @@
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { random } from '../../base/random.ts';
+import { hostAndPort } from '../../net/address.ts';
 import {
   Connection,
   type ConnectionOptions,
@@ -21,8 +22,11 @@ export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' |
   readonly access: Access;
   /** True: learn the addresses of other workers. False: fail sooner, so that the caller can try newer addresses. */
   readonly discover: boolean;
+  /** Its failure counts as that of the dial. */
+  readonly beforeDial?: ((address: string, signal: AbortSignal) => Promise<void>) | undefined;
 }
 
+/** It meets only workers, so it knows each by `host:port` alone, as a user names it. */
 export class LeaderFinder {
   readonly #known: KnownWorkers;
   readonly #options: LeaderFinderOptions;
@@ -43,7 +47,8 @@ export class LeaderFinder {
   #hasConnected = false;
   #closed = false;
 
-  constructor(contacts: readonly string[], options: LeaderFinderOptions) {
+  constructor(given: readonly string[], options: LeaderFinderOptions) {
+    const contacts = given.map(hostAndPort);
     this.#known = new KnownWorkers(contacts);
     this.#options = options;
     this.#refusals = new Map(contacts.map((address) => [address, null]));
@@ -128,8 +133,9 @@ export class LeaderFinder {
     this.#standbys.put(late);
   }
 
-  /** Call this when the worker on connection `from` does not lead. Returns true if the client switches to `leader`. */
-  moveOn(from: Connection, leader: string | null): boolean {
+  /** Call this when the worker on connection `from` does not lead. Returns true if the client switches to the `named` leader. */
+  moveOn(from: Connection, named: string | null): boolean {
+    const leader = named === null ? null : hostAndPort(named);
     if (leader !== null) this.#learn([leader]);
     if (from !== this.#connected) return false; // another call has already switched to another worker
     if (leader !== null && this.#relayFallback.staysWith(from, leader, this.#busyMillis)) return false;
@@ -177,17 +183,16 @@ export class LeaderFinder {
   }
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
-    const { discover, access, ...options } = this.#options;
+    const { discover, access, beforeDial, ...options } = this.#options;
     const told = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
     const note = (refusal: ScriptoriumError | null): void => {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
     };
-    const connection = await Connection.open({ ...options, ...access, ...told, address }, signal).catch(
-      (error: unknown) => {
-        note(isRefusal(error) ? error : null);
-        throw error;
-      },
-    );
+    const dial = () => Connection.open({ ...options, ...access, ...told, address, wantsWorker: true }, signal);
+    const connection = await (beforeDial?.(address, signal).then(dial) ?? dial()).catch((error: unknown) => {
+      note(isRefusal(error) ? error : null);
+      throw error;
+    });
     note(null);
     this.#hasConnected = true;
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
@@ -207,7 +212,7 @@ export class LeaderFinder {
 
   #learn(addresses: readonly string[]): void {
     if (!this.#options.discover) return;
-    const added = addresses.filter((address) => this.#known.learn(address));
+    const added = addresses.map(hostAndPort).filter((address) => this.#known.learn(address));
     if (added.length > 0 && this.#connected !== null) this.#standbys.openBeside(this.#connected.address);
   }
 

@@ -1,4 +1,4 @@
-/** The calls that a `Client` and a `WorkerNode` have in common. */
+/** The calls that a `Client`, a `WorkerNode` and an embedded node have in common. */
 import { BOOLEAN, optionsCheck, type Rules, rule, SIGNAL } from '../../base/options.ts';
 import type { CallOptions, ProposeOptions } from '../../net/rpc/call-options.ts';
 
@@ -16,12 +16,15 @@ export interface BodyOptions extends ProposeOptions {
 
 /** The log index of a committed command, and the result that the state machine returned for it. */
 export interface Applied {
+  /** The command's index in the log. */
   readonly index: number;
+  /** What `apply` has returned. */
   readonly result: Uint8Array;
 }
 
 /** The log index of the first of several committed commands, and their results. */
 export interface AppliedBatch {
+  /** The log index of the first command. The others follow without a gap. */
   readonly firstIndex: number;
   /** For each command its result, or its COMMAND_FAILED or TOO_LARGE error. */
   readonly results: readonly (Uint8Array | Error)[];
@@ -70,6 +73,13 @@ export interface LogService {
    * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
   readRanges?(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
+  /**
+   * For a loop that should finish before an embedded node stops. `stop` calls `end`, and goes on serving calls until the returned
+   * function is called, or `drainMillis` have passed. Call that function also if the loop ends by itself.
+   * @example const done = node.onStop(() => server.close(done));
+   * @throws BAD_OPTION.
+   */
+  onStop?(end: () => void): () => void;
 }
 
 /** Milliseconds that a call waits for its answer, unless its options say otherwise. */

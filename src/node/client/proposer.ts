@@ -26,6 +26,9 @@ import { Session } from './session.ts';
 /** Sends the commands of a call. If it throws, the call rejects with that error. */
 type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
 
+/** `unnumbered`: the calls go to `proposeFor` of another thread's proposer, which has the session. */
+type Kind = 'command' | 'synthetic' | 'unnumbered';
+
 interface Waiting {
   readonly call: Call<never>;
   begin(session: Session): void;
@@ -42,6 +45,7 @@ const MIN_OPENING_MILLIS = 5_000;
 export class Proposer {
   readonly #calls: Calls;
   readonly #send: Send;
+  readonly #isNumbered: boolean;
   readonly #isSynthetic: boolean;
   readonly #batcher: Batcher<SharedCall>;
   #session: Session | null = null;
@@ -53,7 +57,8 @@ export class Proposer {
   #opening: Call<Proposed> | null = null;
 
   /** `maxCallBytes`: the size at which the commands of a tick leave before it ends. */
-  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: 'command' | 'synthetic' = 'command') {
+  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: Kind = 'command') {
+    this.#isNumbered = kind === 'command';
     this.#isSynthetic = kind === 'synthetic';
     this.#calls = calls;
     this.#batcher = new Batcher({
@@ -104,6 +109,11 @@ export class Proposer {
     return await this.#start(encoded, options, (proposed) => asLazyResult(proposed, encoded.count));
   }
 
+  /** For a caller in another thread, which decodes the results. */
+  proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
+    return this.#start(commands, options, unlessExpired);
+  }
+
   /** Sends the commands of this tick now. Their deadline counts from here, so none expires early. */
   flush(): void {
     this.#batcher.flush();
@@ -111,9 +121,9 @@ export class Proposer {
 
   #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
     const begin = (call: Call<Proposed>): void => {
-      call.ended = () => commands.release();
+      call.onEnd(() => commands.release());
       call.isSynthetic = this.#isSynthetic;
-      if (call.isSynthetic) this.#send(call, commands);
+      if (!this.#isNumbered) this.#send(call, commands);
       else if (!this.#usable(call.beganAt))
         this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
       else this.#number(this.#session as Session, call, commands);
@@ -193,6 +203,12 @@ export class Proposer {
     this.#opening = null;
     return waiting;
   }
+}
+
+/** SESSION_EXPIRED must be thrown where the session is. */
+function unlessExpired(proposed: Proposed): Proposed {
+  firstIndexOf(proposed);
+  return proposed;
 }
 
 /** True if opening a session may succeed later. It never reaches the state machine, so its death does not matter. */

@@ -4,13 +4,22 @@
  */
 
 import { realpathSync } from 'node:fs';
-import { createRequire, isBuiltin } from 'node:module';
+import { isBuiltin } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import type * as Esbuild from 'esbuild';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { restoreNonBlocking } from '../../base/line-output.ts';
-import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE, runtimeOf } from './code.ts';
+import {
+  type Bundle,
+  type CallLocation,
+  HOST_REQUIRE,
+  hashOf,
+  isOwnPackage,
+  type NativePackage,
+  NOWHERE,
+  runtimeOf,
+} from './code.ts';
+import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
 
 const EXTERNAL = 'external';
@@ -22,16 +31,43 @@ const EXTERNAL = 'external';
  * @throws STATE_MACHINE_FAILED if a file is missing or has an error; the message says where.
  */
 export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
+  return (await build(module.href, async () => ({ entry: realpathSync(fileURLToPath(module)) }), onPath)).bundle;
+}
+
+/**
+ * Bundles one call that makes a state machine with what it depends on, and without the rest of its application.
+ * @param stack - The call, and then those that have led to it. If it depends on the parameters of a function that returns its
+ * value, the call of that function is bundled. `module` is the file of the call that was taken.
+ * @param main - The path of the application's first file. With it, changes that the call's importers make are seen too.
+ * @example const { module, bundle } = await bundleCall([{ path: '/app/server.js', line: 4, column: 17 }]);
+ * @throws BAD_OPTION if it depends on the process or the running application; STATE_MACHINE_FAILED as `bundleModule` does.
+ */
+export async function bundleCall(
+  stack: readonly CallLocation[],
+  main?: string,
+): Promise<{ module: URL; bundle: Bundle }> {
+  const { moduleOfCall } = await import('./slice/module-of-call.ts');
+  return await build(`in ${stack[0]?.path}`, (esbuild) => moduleOfCall(esbuild, stack, main));
+}
+
+/** `read` names the first file, and may give a text that stands in for it. */
+async function build(
+  name: string,
+  read: (esbuild: typeof Esbuild) => Promise<{ entry: string; text?: string }>,
+  onPath?: (path: string) => void,
+): Promise<{ module: URL; bundle: Bundle }> {
   const esbuild = privateEsbuild();
   let directory = '';
   try {
-    const entry = realpathSync(fileURLToPath(module));
+    const { entry, text: contents } = await read(esbuild);
     directory = dirname(entry);
     const packages = new Map<string, NativePackage>();
     const { outputFiles, metafile } = await esbuild.build({
       ...SETTINGS,
       absWorkingDir: directory,
-      entryPoints: [entry],
+      ...(contents === undefined
+        ? { entryPoints: [entry] }
+        : { stdin: { contents, resolveDir: directory, sourcefile: 'inline-machine.mjs' } }),
       plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
@@ -39,9 +75,13 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
     const runtime = await runtimeOf(built);
     const { text: bare, map } = runtime === null ? built : await withoutLayout(esbuild, built);
     const text = runtime?.seal(bare) ?? bare;
-    return { hash: hashOf(text), text, map, packages: [...packages.values()] };
+    return {
+      module: pathToFileURL(entry),
+      bundle: { hash: hashOf(text), text, map, packages: [...packages.values()] },
+    };
   } catch (cause) {
-    const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
+    if (cause instanceof ScriptoriumError) throw cause;
+    const message = `the state machine ${name} cannot be loaded: ${reasonOf(cause, directory)}`;
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
   } finally {
     await esbuild.stop();
@@ -93,19 +133,6 @@ const SETTINGS = {
     __dirname: JSON.stringify(NOWHERE),
   },
 } as const satisfies Esbuild.BuildOptions;
-
-/** esbuild keeps a child process. This instance can be stopped without harm to other users of esbuild in this process. */
-function privateEsbuild(): typeof Esbuild {
-  const require = createRequire(import.meta.url);
-  // After an `fstat` of a pipe, Node.js leaves symbolic links unresolved, and a linked esbuild would not find its binary.
-  const path = realpathSync.native(require.resolve('esbuild'));
-  const shared = require.cache[path];
-  delete require.cache[path];
-  const own: typeof Esbuild = require(path);
-  if (shared === undefined) delete require.cache[path];
-  else require.cache[path] = shared;
-  return own;
-}
 
 /** Leaves out this package and native ones. In their place, the bundle has a line with their name and version. */
 function externals(directory: string, packages: Map<string, NativePackage>): Esbuild.Plugin {
@@ -185,5 +212,7 @@ function reasonOf(error: unknown, directory: string): string {
   const first = (error as Partial<Esbuild.BuildFailure>).errors?.[0];
   if (first === undefined) return error instanceof Error ? error.message : String(error);
   const { text, location } = first;
-  return location === null ? text : `${text} (${directory}/${location.file}:${location.line}:${location.column + 1})`;
+  return location === null
+    ? text
+    : `${text} (${join(directory, location.file)}:${location.line}:${location.column + 1})`;
 }

@@ -18,15 +18,28 @@ export interface Bundle {
   readonly text: string;
   /** Its source map, with paths relative to the module's directory. */
   readonly map: string;
+  /** What it imports and does not contain. */
   readonly packages: readonly NativePackage[];
 }
 
 /** A package that cannot be bundled. Each worker needs it installed in this version. */
 export interface NativePackage {
+  /** As in its `package.json`. */
   readonly name: string;
+  /** An exact version, not a range. */
   readonly version: string;
   /** Where it was when the bundle was made, relative to the module's directory. */
   readonly directory: string;
+}
+
+/** Where a call stands, as a stack trace names it. */
+export interface CallLocation {
+  /** The absolute path of the file. */
+  readonly path: string;
+  /** Counts from 1. */
+  readonly line: number;
+  /** Counts from 1. */
+  readonly column: number;
 }
 
 /** What a thread runs: a bundle, or the URL of a state machine of this package. */
@@ -60,6 +73,7 @@ export interface MachineRuntime {
 export interface RecentCalls {
   /** The oldest first. */
   readonly commands: readonly Uint8Array[];
+  /** Each as `read` has got it. */
   readonly queries: readonly Uint8Array[];
   /** The log's time at its last entry, in milliseconds since 1970. */
   readonly nowMillis: number;

@@ -6,7 +6,9 @@ import type { MachineCode, PackRange, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
+  /** The entry's position in the log. It grows with each command, and may leap. */
   readonly index: number;
+  /** The term of the leader that appended it. */
   readonly term: number;
   /** The leader's timestamp of this entry in milliseconds since 1970. It never decreases. Use it instead of a clock. */
   readonly timestampMillis: number;
@@ -30,6 +32,7 @@ export interface CodeChange {
   progressed(): void;
 }
 
+/** The byte contract. All methods are synchronous, and the same commands must give the same state on every worker. */
 export interface StateMachine {
   /**
    * Applies one committed command, valid only during the call, and returns its result, if any. A thrown error becomes

@@ -9,7 +9,9 @@ const TWO_32 = 2 ** 32;
  * @throws Never.
  */
 export class Entry implements EntryContext {
+  /** The entry's position in the log. */
   readonly index: number;
+  /** The term of the leader that appended it. */
   readonly term: number;
   readonly timestampMillis: number;
   readonly body: EntryContext['body'];

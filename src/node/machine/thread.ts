@@ -198,6 +198,7 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   if (task.isBackground) lowerPriority();
   gauge = new MemoryGauge(task.gauge);
   meter = new MemoryMeter(gauge);
+  meter.runs(task.program);
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return outcomeOf(machine);
   crashLocation = new CrashLocation(task.crashLocation);
@@ -218,6 +219,7 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }
   if (meter !== null && meter.kind !== 'copy') meter.kind = kindOf(next);
+  meter?.runs(task.program);
   return outcomeOf(next);
 }
 

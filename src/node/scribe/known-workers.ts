@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FAILING_JOB } from '../../base/troubles/kinds.ts';
 import type { Troubles } from '../../base/troubles/troubles.ts';
-import { ADDRESS_PATTERN } from '../../wire/fields.ts';
+import { SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 
 export const MAX_KNOWN_WORKERS = 16;
 
@@ -47,7 +47,7 @@ export class KnownWorkers {
 function read(file: string): readonly string[] {
   try {
     const lines = readFileSync(file, 'utf8').split('\n');
-    return lines.filter((line) => ADDRESS_PATTERN.test(line)).slice(0, MAX_KNOWN_WORKERS);
+    return lines.filter((line) => SERVER_ADDRESS_PATTERN.test(line)).slice(0, MAX_KNOWN_WORKERS);
   } catch {
     return [];
   }

@@ -4,6 +4,7 @@ import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import type { Trouble } from '../../base/troubles/troubles.ts';
 import { isNonVoter, membersOf, peerAddressesOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, EntryId, Index } from '../../core/types.ts';
@@ -12,7 +13,7 @@ import { Links } from '../../net/links/links.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import type { OpenedSecurity, SharingSecurity } from '../../net/security.ts';
 import { hostStatus } from '../../net/status/process-status.ts';
@@ -158,12 +159,7 @@ export class ScribeNode {
     });
   }
 
-  /**
-   * Locks the directory, recovers its log and listens.
-   * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
-   * UNSUPPORTED_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
-   */
+  /** Documented where it is exported, in src/on-demand.ts. */
   static start(options: ScribeNodeOptions): Promise<ScribeNode>;
   /** @internal */
   static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;
@@ -183,8 +179,8 @@ export class ScribeNode {
     const log = options.logger ?? silentLogger;
     // Reject bad options before any file or port is opened.
     const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
-    const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'scribe');
-    const reachedAt = options.advertise ?? addressOf(options.host, options.port);
+    const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'scribe', options.share);
+    const reachedAt = advertisedBy(options);
     let fail: (error: unknown) => void = () => {};
     const failed = new Promise<unknown>((resolve) => {
       fail = resolve;
@@ -436,6 +432,22 @@ export class ScribeNode {
     return this.#journal.identity.clusterId;
   }
 
+  /** @internal */
+  get security(): OpenedSecurity['security'] {
+    return this.#opened.security;
+  }
+
+  /**
+   * The part of the status that is cheap enough to be read at every change.
+   * @internal
+   */
+  get summary(): { readonly configuration: Configuration; readonly troubles: readonly Trouble[] } {
+    return {
+      configuration: this.#driver.core.configuration.configuration,
+      troubles: [...this.metrics.troubles.list(), ...(this.#opened.security.credentials?.troubles ?? [])],
+    };
+  }
+
   /**
    * What `scriptorium status --json` shows of this scribe.
    * @example const { durableIndex, freeBytes } = scribe.status();
@@ -478,7 +490,7 @@ export class ScribeNode {
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       ...this.#blobs.status(),
-      troubles: [...this.metrics.troubles.list(), ...(this.#opened.security.credentials?.troubles ?? [])],
+      troubles: this.summary.troubles,
       links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),

@@ -4,6 +4,7 @@
  * watches it as a `DriverObserver`. When the state machine's thread dies, the worker starts a new driver.
  */
 
+import { announceChange } from '../../base/changes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
@@ -287,6 +288,7 @@ export class WorkerDriver {
     this.#reads.refuseAll(() => this.notLeader());
     for (const observer of this.#observers) observer.stopped?.(gone);
     this.#transferred(false);
+    announceChange();
   }
 
   #perform(effects: WorkerEffects, now: number): void {
@@ -370,6 +372,7 @@ export class WorkerDriver {
     // This worker no longer leads, so its queued proposals wait for the next leader.
     else if (role !== 'leader' && this.#proposals.waiting !== 'none') this.#waitForLeader();
     this.#options.changed?.();
+    announceChange();
   }
 
   /** Append queued proposals to the log. A batch that is not full waits for more until the event loop turn ends. */

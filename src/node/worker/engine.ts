@@ -70,7 +70,9 @@ export interface EngineServer {
 
 /** Committed log entries of one term. */
 export interface EngineBatch {
+  /** The log index of the first entry. */
   readonly firstIndex: Index;
+  /** The term of the leader that appended them. */
   readonly term: Term;
   /** What an engine has appended, to be read once. None in a batch of the cluster's own, with which each term begins. */
   readonly entries: Iterable<Uint8Array>;
@@ -82,9 +84,11 @@ export interface EngineBatch {
 
 /** The state after the log entry `base.id`. The worker closes it, perhaps twice. */
 export interface StateCopy {
+  /** The place in the log that the copy stands for. */
   readonly base: SnapshotBase;
   /** Yields the state once, in blocks of at most SNAPSHOT_BLOCK_BYTES (256 KiB). */
   blocks(): AsyncIterable<Uint8Array>;
+  /** Frees what the copy holds. */
   close(): void;
 }
 

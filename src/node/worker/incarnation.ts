@@ -8,8 +8,9 @@ import type { Message, PeerKey, ProbeReply } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index, WorkerIdentity } from '../../core/types.ts';
-import { addressOf } from '../../net/address.ts';
+import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
+import { advertisedBy } from '../../net/rpc/server-options.ts';
 import { TicketReader } from '../../net/rpc/tickets.ts';
 import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -62,7 +63,7 @@ export class WorkerIncarnation {
     this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.troubles);
     this.host = host;
     const incarnation = randomHex(16);
-    const address = options.advertise ?? addressOf(options.host, options.port);
+    const address = advertisedBy(options);
     this.identity = { workerId: options.workerId, incarnation, address };
     this.#links = new Links({
       transport: options.transport,
@@ -308,7 +309,10 @@ export class WorkerIncarnation {
   #backend(): ClientBackend {
     return {
       leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
-      relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
+      relayTo: (named) => {
+        const leader = this.#driver?.otherLeader?.identity.address;
+        return leader !== undefined && hostAndPort(leader) === hostAndPort(named) ? this.#relay.to(leader) : null;
+      },
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       readTicket: (ticket, isWanted) => this.readTicket(ticket, isWanted),

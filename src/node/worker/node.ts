@@ -9,11 +9,10 @@ import { checkServerRuntime } from '../../base/runtime.ts';
 import { Troubles } from '../../base/troubles/troubles.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
-import { addressOf } from '../../net/address.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES } from '../../net/rpc/option-rules.ts';
-import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
@@ -24,8 +23,9 @@ import type { ObjectId } from '../../wire/objects.ts';
 import { rangesIn } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { TICKET } from '../../wire/ticket.ts';
-import { Backoff, type Call, Calls } from '../client/calls.ts';
+import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
+import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
   Applied,
   AppliedBatch,
@@ -35,6 +35,7 @@ import type {
   ProposeOptions,
 } from '../client/log-service.ts';
 import { Proposer } from '../client/proposer.ts';
+import type { Proposed } from '../client/results.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
@@ -43,7 +44,7 @@ import { isEngine } from './engine.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
-import { statusOf } from './health/worker-status.ts';
+import { statusOf, summaryOf } from './health/worker-status.ts';
 import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
@@ -176,7 +177,7 @@ export abstract class BareWorker implements LogService {
         engineFault: this.#current?.host.whyNotReady,
       };
     }, this.#log);
-    this.address = options.advertise ?? addressOf(options.host, options.port);
+    this.address = advertisedBy(options);
     this.failed = new Promise((resolve) => {
       this.#fail = resolve;
     });
@@ -200,7 +201,7 @@ export abstract class BareWorker implements LogService {
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
-      const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker');
+      const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker', options.share);
       const machine = isEngine(given)
         ? given
         : {
@@ -226,6 +227,11 @@ export abstract class BareWorker implements LogService {
   }
 
   /** @internal */
+  get summary(): ReturnType<typeof summaryOf> {
+    return summaryOf({ troubles: this.troubles, access: this.#access }, this.#current);
+  }
+
+  /** @internal */
   serviceMetrics(): readonly ServiceMetric[] {
     return this.#current?.jobs?.services.metrics() ?? [];
   }
@@ -242,6 +248,11 @@ export abstract class BareWorker implements LogService {
     return this.#proposer.proposeEncoded(records, options);
   }
 
+  /** @internal */
+  proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
+    return this.#proposer.proposeFor(commands, options);
+  }
+
   /**
    * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
    * @example await worker.ready({ deadlineMillis: 30_000 });
@@ -256,6 +267,39 @@ export abstract class BareWorker implements LogService {
     this.#checkRunning();
     checkQuery(query);
     return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query, options.signal));
+  }
+
+  /**
+   * Several queries with one deadline, for a caller in another thread. A rejection concerns all that have no outcome yet.
+   * @internal
+   */
+  readFor(
+    queries: readonly Uint8Array[],
+    { deadlineMillis, signal }: CallOptions,
+    answered: (position: number, answer: Uint8Array) => void,
+    failed: (position: number, error: unknown) => void,
+  ): Promise<null> {
+    return this.#calls.start<null>({ deadlineMillis, signal } as CallOptions, (call) => {
+      this.#checkRunning();
+      let open = queries.length;
+      const settle = <Outcome>(
+        tell: (position: number, outcome: Outcome) => void,
+        position: number,
+        outcome: Outcome,
+      ): void => {
+        if (!call.settled) tell(position, outcome);
+        if (--open === 0) call.resolve(null);
+      };
+      const attempt = (position: number, timeoutMillis = call.remainingMillis): void => {
+        if (call.settled) return;
+        this.#readOnce(queries[position]!, timeoutMillis, signal).then(
+          (answer) => settle(answered, position, answer),
+          (error: unknown) =>
+            mayPass(error) ? this.#again(call, error, () => attempt(position)) : settle(failed, position, error),
+        );
+      };
+      for (let position = 0; position < queries.length; position++) attempt(position, deadlineMillis);
+    });
   }
 
   async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
@@ -435,14 +479,14 @@ export abstract class BareWorker implements LogService {
     this.#forwarding.to(address).then((client) => client.passOn(call, commands, again), again);
   }
 
+  #readOnce(query: Uint8Array, timeoutMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
+    const reading = this.#current?.read(query, timeoutMillis, signal);
+    return reading ?? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'));
+  }
+
   #tryRead(call: Call<Uint8Array>, query: Uint8Array, signal: AbortSignal | undefined): void {
     if (call.settled) return;
-    const current = this.#current;
-    const reading =
-      current === null
-        ? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'))
-        : current.read(query, call.remainingMillis, signal);
-    reading.then(
+    this.#readOnce(query, call.remainingMillis, signal).then(
       (answer) => call.resolve(answer),
       (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query, signal)),
     );

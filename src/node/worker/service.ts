@@ -104,10 +104,13 @@ export interface Caller {
 
 /** What a worker offers to one service. Its functions need no `this`. */
 export interface WorkerContext {
+  /** The cluster that the worker belongs to. */
   readonly clusterId: string;
+  /** The name by which operators know the worker. */
   readonly workerId: string;
   /** A random id, which is new each time that the worker starts or rebuilds its state. Its status has it too. */
   readonly incarnation: string;
+  /** Writes to the worker's log. Report what lasts to `troubles` instead. */
   readonly logger: Logger;
   /** Takes what fails in the background, so that `check` shows it. What the service has reported ends with it. */
   readonly troubles: Troubles;
@@ -236,6 +239,7 @@ export interface StoredHistory {
 
 /** A scribe as a place for packs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
 export interface PackHolder {
+  /** What the scribe has reported of itself. */
   readonly status: ScribeStatus;
   /** The ids of the live packs by the catalog on its disk, which may lag. `release` deletes no others. */
   readonly live: ReadonlySet<number>;

@@ -10,16 +10,16 @@ import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import { FINDINGS, type Finding } from '../operator/health/findings.ts';
-import { expositionOf, type Metric, type Sample } from './exposition.ts';
+import { histogram, type Metric, withLabels } from './exposition.ts';
 
-const histogram = (name: string, help: string, samples: readonly Sample[]): Metric => ({
-  name,
-  type: 'histogram',
-  help,
-  samples,
-});
+export const eventLoopMetric = (): Metric =>
+  counter(
+    'scriptorium_event_loop_busy_seconds_total',
+    'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
+    performance.eventLoopUtilization().active / 1000,
+  );
 
-function processMetrics(): readonly Metric[] {
+export function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   return [
     counter('process_cpu_seconds_total', 'Processor time that the process has used.', (user + system) / 1e6),
@@ -30,11 +30,7 @@ function processMetrics(): readonly Metric[] {
       systemClock.wallMillis() / 1000 - process.uptime(),
     ),
     gauge('process_open_fds', 'Open file descriptors.', readdirSync('/proc/self/fd').length),
-    counter(
-      'scriptorium_event_loop_busy_seconds_total',
-      'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
-      performance.eventLoopUtilization().active / 1000,
-    ),
+    eventLoopMetric(),
   ];
 }
 
@@ -50,15 +46,19 @@ interface Shared {
   readonly tailIndex: number;
 }
 
+export const readiness = (whyNot: string | null): Metric =>
+  gauge('scriptorium_ready', '1 if the server can do its work, else 0.', whyNot === null ? 1 : 0);
+
+/** A node has these twice, so they name the role. */
 function sharedMetrics(
   status: ScribeStatus | WorkerStatus,
   { role, id, certificate, tailIndex }: Shared,
 ): readonly Metric[] {
   const wanted = status.links?.wanted ?? [];
   const unreachable = wanted.filter(({ state, failure }) => failure !== null && state !== 'up' && state !== 'covered');
-  return [
-    gauge('scriptorium_info', 'Always 1. The labels name the server.', [{ labels: { role, id }, value: 1 }]),
-    gauge('scriptorium_ready', '1 if the server can do its work, else 0.', status.notReady === null ? 1 : 0),
+  return withLabels({ role }, [
+    gauge('scriptorium_info', 'Always 1. The labels name the server.', [{ labels: { id }, value: 1 }]),
+    readiness(status.notReady),
     gauge(
       'scriptorium_certificate_expiry_timestamp_seconds',
       'When the certificate of the server ends, in seconds since 1970. Only with TLS.',
@@ -79,11 +79,15 @@ function sharedMetrics(
       'Links that were closed because the other server broke the protocol.',
       status.links?.violations ?? 0,
     ),
-  ];
+  ]);
 }
 
-export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, certificate: Certificate | null): string {
-  return expositionOf([
+export function scribeMetrics(
+  status: ScribeStatus,
+  metrics: ScribeMetrics,
+  certificate: Certificate | null,
+): readonly Metric[] {
+  return [
     ...sharedMetrics(status, {
       role: 'scribe',
       id: status.scribeId,
@@ -141,8 +145,7 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       'The last log entry that its newest snapshot covers, 0 without one.',
       status.snapshot?.index ?? 0,
     ),
-    ...processMetrics(),
-  ]);
+  ];
 }
 
 /** What is looked for and not found counts 0, so that its series exists before the first alert. */
@@ -164,10 +167,10 @@ export function workerMetrics(
   certificate: Certificate | null,
   findings: readonly Finding[] | null,
   ofServices: readonly ServiceMetric[],
-): string {
+): readonly Metric[] {
   const { workerId: id, tailIndex, commitIndex, memory } = status;
   const failures = [...metrics.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
-  return expositionOf([
+  return [
     ...sharedMetrics(status, { role: 'worker', id, certificate, tailIndex }),
     gauge('scriptorium_worker_leader', '1 if the worker leads, else 0.', status.role === 'leader' ? 1 : 0),
     gauge(
@@ -222,7 +225,6 @@ export function workerMetrics(
       findings === null ? [] : countsOf(findings, status),
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
-    ...processMetrics(),
     ...ofServices,
-  ]);
+  ];
 }

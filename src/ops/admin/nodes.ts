@@ -1,4 +1,4 @@
-/** What the admin server of a worker or a scribe answers. */
+/** What the admin pages tell of a worker, of a scribe, and of a node that has both. */
 
 import { systemClock } from '../../base/clock.ts';
 import { membersOf } from '../../core/quorum.ts';
@@ -10,10 +10,9 @@ import { type ClusterContacts, ClusterWatch } from '../operator/monitor/cluster-
 import { type Overview, overviewOf } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { DashboardData } from '../web/browser/data.ts';
-import type { AdminOptions } from './admin-server.ts';
-import { scribeMetrics, workerMetrics } from './metrics.ts';
-
-type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
+import { merged, withLabels } from './exposition.ts';
+import { readiness, scribeMetrics, workerMetrics } from './metrics.ts';
+import type { Answers } from './pages.ts';
 
 const addressesOf = (servers: readonly { readonly address: string }[]): readonly string[] =>
   servers.map(({ address }) => address);
@@ -71,6 +70,46 @@ export const adminOfScribe = (node: ScribeNode, security: Security): Answers => 
     }),
   ),
 });
+
+/** Its servers are null until they run, or if it lacks their role. */
+export interface AdminNode {
+  readonly address: string;
+  readonly scribe: ScribeNode | null;
+  readonly worker: BareWorker | null;
+  whyNotReady(): string | null;
+}
+
+/** Answers also while the node waits for its peers. `ports`: as for a worker. */
+export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
+  const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
+  const ofWorker = perServer((worker: BareWorker) => adminOfWorker(worker, worker.security, ports));
+  return {
+    advertised: node.address,
+    whyNotReady: () => node.whyNotReady(),
+    status: () => ({
+      notReady: node.whyNotReady(),
+      scribe: ofScribe(node.scribe)?.status() ?? null,
+      worker: ofWorker(node.worker)?.status() ?? null,
+    }),
+    metrics: async () =>
+      merged(
+        withLabels({ role: 'node' }, [readiness(node.whyNotReady())]),
+        (await ofScribe(node.scribe)?.metrics()) ?? [],
+        (await ofWorker(node.worker)?.metrics()) ?? [],
+      ),
+    cluster: () => (ofScribe(node.scribe) ?? ofWorker(node.worker))?.cluster() ?? null,
+  };
+}
+
+/** Makes the answers once for each server, because they remember their polls. */
+function perServer<Server extends object>(make: (server: Server) => Answers) {
+  const made = new WeakMap<Server, Answers>();
+  return (server: Server | null): Answers | undefined => {
+    if (server === null) return undefined;
+    if (!made.has(server)) made.set(server, make(server));
+    return made.get(server);
+  };
+}
 
 /** A server that hangs is shown as silent after this time. */
 const ANSWER_MILLIS = 800;

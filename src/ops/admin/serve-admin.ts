@@ -1,11 +1,11 @@
 /** The admin server for a worker in the user's own program. */
-import { integer, optionsCheck, required, TEXT } from '../../base/options.ts';
+import { checkArgument, integer, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
 import type { BareWorker } from '../../node/worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
 /** Where `serveAdmin` listens. */
 export interface ServeAdminOptions {
-  /** Address to listen on. Any but a loopback address needs a worker with `tls` or `insecure`. */
+  /** Address to listen on. Any but a loopback address needs a server with `tls` or `insecure`. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
@@ -16,19 +16,25 @@ const checkOptions = optionsCheck<ServeAdminOptions>({
   port: required({ ...integer(0, 65_535), expected: 'a port, 0 to 65535' }),
 });
 
+const SERVER = rule(
+  'a WorkerNode; a node of startNode has node.admin()',
+  (value) => 'security' in Object(value) && 'propose' in Object(value),
+);
+
 /**
- * Serves over HTTP what `scriptorium worker --admin` does: `/metrics`, `/livez`, `/readyz`, `/status` and the dashboard.
- * Beyond loopback it uses the worker's TLS, and only the two probes need no certificate. Close it before the worker stops.
+ * Serves over HTTP what `--admin` does: `/metrics`, `/livez`, `/readyz`, `/status` and the dashboard.
+ * Beyond loopback it uses the server's TLS, and only the two probes need no certificate. Close it before the server stops.
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */
-export async function serveAdmin(worker: BareWorker, options: ServeAdminOptions): Promise<AdminServer> {
+export async function serveAdmin(server: BareWorker, options: ServeAdminOptions): Promise<AdminServer> {
+  checkArgument('server', server, SERVER);
   checkOptions(options);
   // Programs that do not ask for the dashboard need not load it.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),
   ]);
-  const { security } = worker;
-  return await startAdminServer({ ...options, security, ...adminOfWorker(worker, security) });
+  const { security } = server;
+  return await startAdminServer({ ...options, security, ...adminOfWorker(server, security) });
 }

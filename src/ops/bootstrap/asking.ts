@@ -8,12 +8,13 @@ import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { splitAddress } from '../../net/address.ts';
 import { lookup } from '../../net/name-lookup.ts';
 import { openPort, type Port, type PortOptions } from '../../net/port.ts';
+import type { Security } from '../../net/security.ts';
+import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
 import { explainTls } from '../../net/tls/explain.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import type { Answer, Peer } from './forming.ts';
-import type { OwnSecurity } from './secret.ts';
 
 /** The cluster id in the certificates of those who have no cluster yet. No server of a cluster lets them in. */
 export const NO_CLUSTER = ANY_CLUSTER;
@@ -27,7 +28,7 @@ const MAX_CONNECTIONS = 128;
 export type Heard = Answer & { readonly localHost?: string | undefined };
 
 export const answerPeers = (
-  at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log'>,
+  at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
   answer: () => Answer,
 ): Promise<Port> =>
   openPort({
@@ -38,8 +39,10 @@ export const answerPeers = (
     connected: (socket) => void socket.resume().end(`${JSON.stringify({ schema: SCHEMA, ...answer() })}\n`),
   });
 
-/** Never rejects: whoever does not prove to be this peer counts as silent. */
-export function ask(peer: Peer, { credentials }: OwnSecurity): Promise<Heard> {
+/** Never rejects: who proves nothing counts as silent. A formatted scribe answers under its own id, since it may have moved. */
+export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<Heard> {
+  if (credentials === null || signal?.aborted)
+    return Promise.resolve({ ...peer, kind: 'silent', why: 'it was not asked' });
   return new Promise((resolve) => {
     const socket: TLSSocket = connect({
       ...splitAddress(peer.address),
@@ -49,18 +52,22 @@ export function ask(peer: Peer, { credentials }: OwnSecurity): Promise<Heard> {
     });
     const settle = (answer: Answer): void => {
       cancel();
+      signal?.removeEventListener('abort', giveUp);
       resolve({ ...answer, localHost: answer.kind === 'silent' ? undefined : socket.localAddress });
       socket.destroy();
     };
     const silent = (why: string): void => settle({ ...peer, kind: 'silent', why });
-    const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => silent('not in time'));
+    const giveUp = (): void => silent('not in time');
+    const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, giveUp);
+    signal?.addEventListener('abort', giveUp);
     socket.on('error', (error) => silent(explainTls(error).replace('of an unknown authority', 'not of this secret')));
     socket.on('close', () => silent('it closed the connection'));
     socket.once('secureConnect', () => {
       const certificate = socket.getPeerX509Certificate();
       const name = certificate === undefined ? null : nameIn(certificate);
+      if (name?.role === 'scribe' && name.clusterId !== NO_CLUSTER)
+        return settle({ ...peer, scribeId: name.id, kind: 'formatted', clusterId: name.clusterId });
       if (name?.role !== 'scribe' || name.id !== peer.scribeId) return silent(`${name?.role} ${name?.id} is there`);
-      if (name.clusterId !== NO_CLUSTER) return settle({ ...peer, kind: 'formatted', clusterId: name.clusterId });
       let text = '';
       socket.setEncoding('latin1').on('data', (more: string) => {
         text += more;

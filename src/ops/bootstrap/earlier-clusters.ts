@@ -13,6 +13,7 @@ export async function whyNotEmptyStart(
   url: string,
   confirmed: readonly string[],
   restoring = 'init --from',
+  confirming = '--start-empty-beside',
 ): Promise<string | null> {
   try {
     const found = await clustersAt(url);
@@ -20,7 +21,7 @@ export async function whyNotEmptyStart(
     if (unconfirmed.length === 0) return null;
     return (
       `this cluster is new and empty, but ${url} has the history of ${unconfirmed.join(', ')}: restore it with ` +
-      `\`${restoring}\`, or confirm a new beginning with --start-empty-beside ${found.join()}`
+      `\`${restoring}\`, or confirm a new beginning with ${confirming} ${found.join()}`
     );
   } catch (error) {
     if (!isScriptoriumError(error) || error.code !== 'STORE_FAILED') throw error;

@@ -1,48 +1,77 @@
-/** How a worker finds the cluster that the peers have formed. */
-import { silentLogger } from '../../base/log.ts';
-import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
-import { ask, type Heard } from './asking.ts';
-import { clusterAmong, type Peer, whyNotFirstLeader } from './forming.ts';
-import type { OwnSecurity, Secret } from './secret.ts';
-import type { Waiting } from './waiting.ts';
+/** How a worker finds the cluster that the peers have formed, and notices when they have another. */
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ABSENT_PEER } from '../../base/troubles/kinds.ts';
+import { membersOf } from '../../core/quorum.ts';
+import type { Configuration } from '../../core/types.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import type { ScribeNode } from '../../node/scribe/node.ts';
+import type { BareWorker } from '../../node/worker/node.ts';
+import { type Answer, clusterAmong, describe, type Peer, whyNotFirstLeader } from './forming.ts';
+import type { Peering } from './peering.ts';
 
-export const askAll = (peers: readonly Peer[], security: OwnSecurity): Promise<Heard[]> =>
-  Promise.all(peers.map((peer) => ask(peer, security)));
+const wasLed = ({ tail }: ScribeStatus): boolean => tail.index > 1;
 
-export interface Finding {
-  readonly peers: readonly Peer[];
-  readonly secret: Secret;
-  /** With a certificate for no cluster. */
-  readonly security: OwnSecurity;
-  readonly waiting: Waiting;
-  /** Asked only while the cluster has never had a leader: why it must not begin, or null. */
-  readonly whyNotBegin?: (() => Promise<string | null>) | undefined;
+const outside = (configuration: Configuration, peers: readonly Peer[]): Peer[] =>
+  peers.filter((peer) =>
+    membersOf(configuration).every(({ scribeId, address }) => scribeId !== peer.scribeId && address !== peer.address),
+  );
+
+function answerOf(scribe: ScribeNode): Answer {
+  const { scribeId, address } = scribe.status();
+  return { scribeId, address, kind: 'formatted', clusterId: scribe.clusterId };
 }
 
-/** Resolves when there is a cluster that a worker may lead. `localHost`: the address by which the scribes see this machine. */
+/**
+ * Resolves when there is a cluster that a worker may lead. `beside`: the scribe of the same node. `whyNotBegin` is asked only while
+ * the cluster has never had a leader. `localHost`: the address by which other scribes see this machine, if one was asked.
+ */
 export async function findCluster(
-  finding: Finding,
-): Promise<{ readonly clusterId: string; readonly localHost: string }> {
-  const { peers, secret, security, waiting, whyNotBegin } = finding;
-  let reader: OwnSecurity | null = null;
+  peering: Peering,
+  beside: ScribeNode | null,
+  whyNotBegin?: () => Promise<string | null>,
+): Promise<{ readonly clusterId: string; readonly localHost?: string | undefined }> {
+  const own = beside === null ? [] : [beside];
   for (;;) {
-    const answers = await askAll(peers, security);
-    const clusterId = clusterAmong(answers);
+    if (
+      beside !== null &&
+      wasLed(beside.status()) &&
+      outside(beside.status().configuration, peering.others).length === 0
+    )
+      return { clusterId: beside.clusterId };
+    const answers = await peering.ask();
+    const clusterId = clusterAmong([...own.map(answerOf), ...answers]);
     if (typeof clusterId !== 'string') {
-      await waiting.pause(clusterId.why);
+      await peering.waiting.pause(clusterId.why);
       continue;
     }
-    const formatted = answers.filter(({ kind }) => kind === 'formatted');
-    const found = { clusterId, localHost: formatted[0]?.localHost ?? '' };
+    const found = { clusterId, localHost: answers.find(({ kind }) => kind === 'formatted')?.localHost };
     const late = whyNotFirstLeader(answers);
     if (late === null && whyNotBegin === undefined) return found;
-    if (reader?.credentials.name.clusterId !== clusterId)
-      reader = await secret.securityOf({ clusterId, role: 'client', id: 'starting-worker' }, [], silentLogger);
-    const addresses = formatted.map(({ address }) => address);
-    const scribes = scribesAmong(await askEach(addresses, { clusterId, security: reader }));
-    const wasLed = scribes.some(({ status }) => status.tail.index > 1);
-    const why = wasLed ? null : (late ?? (await whyNotBegin?.()) ?? null);
+    const scribes = [...(await peering.statusesOf(answers, clusterId)), ...own.map((scribe) => scribe.status())];
+    const why = scribes.some(wasLed) ? null : (late ?? (await whyNotBegin?.()) ?? null);
     if (why === null) return found;
-    await waiting.pause(why);
+    await peering.waiting.pause(why);
   }
+}
+
+/**
+ * Reports the peers that keep no copy for the cluster of `worker`, and returns an error if most of all `count` peers belong to one
+ * other cluster. While all is well it asks nobody.
+ */
+export async function whyLeftBehind(peering: Peering, worker: BareWorker, count: number): Promise<Error | null> {
+  const { clusterId, configuration, links } = worker.status();
+  const isLinked = (peer: Peer) =>
+    links?.wanted.some(({ address, state }) => address === peer.address && state === 'up');
+  const isReady = worker.whyNotReady() === null;
+  const doubtful = isReady ? outside(configuration, peering.others) : peering.others;
+  const answers = await peering.ask(doubtful.filter((peer) => !isLinked(peer)));
+  const clusters = answers.map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
+  const absent = answers.filter((_, at) => clusters[at] !== clusterId);
+  if (isReady && absent.length > 0)
+    worker.troubles.report(ABSENT_PEER, `not all of its peers are members: ${absent.map(describe).join('; ')}`);
+  else worker.troubles.clear(ABSENT_PEER);
+  const theirs = clusters.find((one) => 2 * clusters.filter((other) => other === one).length > count) ?? clusterId;
+  if (theirs === clusterId) return null;
+  const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${theirs}`;
+  return new ScriptoriumError('WRONG_CLUSTER', `${why}; start this worker again`);
 }

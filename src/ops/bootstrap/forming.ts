@@ -66,7 +66,9 @@ export function nextStep({ pledges }: Blank, answers: readonly Answer[]): Step {
   if (pledges.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'pledge', cluster };
   const undecided = blanks.filter(({ pledge }) => pledge !== cluster.clusterId).map(({ scribeId }) => scribeId);
   if (undecided.length === 0) return { kind: 'found', cluster };
-  return wait(`${undecided.join(', ')} must still agree to form the cluster; if this lasts, compare their --peers`);
+  return wait(
+    `${undecided.join(', ')} must still agree to form the cluster; if this lasts, compare their lists of peers`,
+  );
 }
 
 /** The id of the one cluster that the formatted peers belong to. */
@@ -76,7 +78,9 @@ export function clusterAmong(answers: readonly Answer[]): string | Wait {
   if (first === undefined) return wait(whyUnformed(answers));
   if (formatted.every(({ clusterId }) => clusterId === first.clusterId)) return first.clusterId;
   const whose = formatted.map(({ scribeId, clusterId }) => `${scribeId}: ${clusterId}`).join(', ');
-  return wait(`the peers belong to different clusters (${whose}); stop those that have the wrong volume`);
+  return wait(
+    `the peers belong to different clusters (${whose}); stop those that have the wrong directory, and start them with an empty one`,
+  );
 }
 
 /**
@@ -90,10 +94,10 @@ export function whyNotFirstLeader(answers: readonly Answer[]): string | null {
     : `the new cluster starts once all scribes are in it: ${late.map(describe).join('; ')}`;
 }
 
-const describe = (answer: Answer): string =>
+export const describe = (answer: Answer): string =>
   answer.kind === 'silent'
     ? `${answer.address} does not answer (${answer.why})`
-    : `${answer.address} is ${answer.kind}`;
+    : `${answer.address} is ${answer.kind === 'blank' ? 'blank' : `in the cluster ${answer.clusterId}`}`;
 
 const whyUnformed = (answers: readonly Answer[]): string =>
   `no cluster was found, and a new one is formed only when all peers are blank: ${answers.map(describe).join('; ')}`;

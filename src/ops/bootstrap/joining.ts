@@ -15,14 +15,17 @@ const DEADLINE_MILLIS = 3000;
 
 /** What makes `own` a member; null if it is on its way. `isEmpty`: false if it has a log, as after its removal. */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
-  const { scribeId } = own;
   if (isMember(configuration, own.storageUuid)) return null;
-  const [former, joining] = [configuration, configuration.target].map((set) =>
-    set?.scribes.find((member) => member.scribeId === scribeId),
+  // A scribe that has moved has kept the id of its first address.
+  const [former, joining] = [configuration, configuration.target].map(
+    (set) =>
+      set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
+      set?.scribes.find(({ address }) => address === own.address),
   );
   // The directory before this one was lost while it caught up. That change would never end, so it is called off.
-  if (joining !== undefined && joining.storageUuid !== former?.storageUuid) return { kind: 'remove', scribeId };
-  if (former !== undefined) return { kind: 'replace', scribeId, member: own };
+  if (joining !== undefined && joining.storageUuid !== former?.storageUuid)
+    return { kind: 'remove', scribeId: joining.scribeId };
+  if (former !== undefined) return { kind: 'replace', scribeId: former.scribeId, member: own };
   return isEmpty ? { kind: 'add', member: own } : null;
 }
 
@@ -31,7 +34,8 @@ export const wantsToJoin = ({ state }: ScribeStatus): boolean => state === 'not-
 /** Resolves when the scribe votes. `contacts` must have an operator's certificate. */
 export async function join(status: () => ScribeStatus, contacts: Contacts, waiting: Waiting): Promise<void> {
   while (wantsToJoin(status())) {
-    const why = await askToJoin(status(), contacts).catch(async (error: unknown) => {
+    const why = await askToJoin(status(), contacts, waiting.signal).catch(async (error: unknown) => {
+      waiting.signal.throwIfAborted();
       const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
       return (isLeaderless ? await whyLost(contacts) : null) ?? `it is no member yet: ${(error as Error).message}`;
     });
@@ -39,7 +43,11 @@ export async function join(status: () => ScribeStatus, contacts: Contacts, waiti
   }
 }
 
-async function askToJoin({ scribeId, storageUuid, address, tail }: ScribeStatus, contacts: Contacts): Promise<string> {
+async function askToJoin(
+  { scribeId, storageUuid, address, tail }: ScribeStatus,
+  contacts: Contacts,
+  signal: AbortSignal,
+): Promise<string> {
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
   const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
@@ -49,7 +57,7 @@ async function askToJoin({ scribeId, storageUuid, address, tail }: ScribeStatus,
       : 'it was removed; on a blank volume it joins again';
   const { clusterId, security } = contacts;
   await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
-  await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS });
+  await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS, signal });
   return 'the leader changes the members';
 }
 

@@ -5,36 +5,50 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
 import { randomHex } from '../../base/random.ts';
+import { membersOf } from '../../core/quorum.ts';
+import type { Index, ScribeMember } from '../../core/types.ts';
+import type { Security } from '../../net/security.ts';
+import type { PortShare } from '../../net/shared-port.ts';
+import { recoverLog } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { retry } from '../../storage/retry.ts';
+import { assertFinished } from '../../storage/unfinished-restore.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
-import { answerPeers, ask } from './asking.ts';
+import { answerPeers } from './asking.ts';
 import { answerOf, type Blank, nextStep, type Peer } from './forming.ts';
-import type { OwnSecurity } from './secret.ts';
-import type { Waiting } from './waiting.ts';
+import type { Peering } from './peering.ts';
 
 const SCHEMA = 1;
+/** Servers call a member that they miss at least once a second. */
+const QUIET_MILLIS = 1500;
 
 export interface Volume {
   readonly directory: string;
   readonly allowBuffered: boolean;
 }
 
-export interface Forming extends Volume {
+/** A directory, and where its scribe is to run. */
+export interface Seat extends Volume {
   readonly own: Peer;
-  readonly peers: readonly Peer[];
-  readonly listen: { readonly host: string; readonly port: number };
-  /** With a certificate for no cluster. */
-  readonly security: OwnSecurity;
-  readonly waiting: Waiting;
-  readonly log: Logger;
+  readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare };
 }
+
+export interface Formatted extends JournalIdentity {
+  /** Of its newest configuration; none if it has no readable one. */
+  readonly members: readonly ScribeMember[];
+  readonly lastIndex: Index;
+}
+
+export const notOwn = ({ names }: Peering, { directory }: Seat, why: string): ScriptoriumError =>
+  new ScriptoriumError(
+    'WRONG_IDENTITY',
+    `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the others fill`,
+  );
 
 /** `tls` is the one folder that a journal tolerates in a blank directory. */
 const recordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
@@ -43,33 +57,48 @@ const recordIn = (directory: string): string => join(directory, 'tls', 'forming.
  * Whose journal the directory holds; null if it is blank. The record of forming goes before the scribe says anything: if only
  * the journal were lost later, the record would bring back the old uuid without its votes (R26).
  */
-export async function identityOf({ directory, allowBuffered }: Volume): Promise<JournalIdentity | null> {
-  try {
-    const { journal } = await retry(() => OfflineJournal.open(directory, allowBuffered));
-    const { identity } = journal;
-    await journal.close();
-    if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
-    return identity;
-  } catch (error) {
+export async function readVolume({ directory, allowBuffered }: Volume): Promise<Formatted | null> {
+  await makeDurably(directory);
+  assertFinished(directory);
+  const offline = await retry(() => OfflineJournal.open(directory, allowBuffered)).catch((error: unknown) => {
     if (isScriptoriumError(error) && error.code === 'NOT_FORMATTED') return null;
     throw error;
+  });
+  if (offline === null) return null;
+  try {
+    if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
+    const { configurations, logStart, tail } = await recoverLog(offline.journal, null);
+    const newest = configurations.at(-1) ?? (await offline.objects()).atStart(logStart.index)?.configuration;
+    const members = newest?.configuration ? membersOf(newest.configuration) : [];
+    return { ...offline.journal.identity, members, lastIndex: tail.index };
+  } finally {
+    await offline.journal.close();
   }
 }
 
-/** Resolves when the directory is formatted, for a new cluster or for the one that a peer belongs to. */
-export async function form(forming: Forming): Promise<void> {
-  const { directory, allowBuffered, own, peers, security, waiting, log } = forming;
-  let blank = await store(directory, await recall(directory));
-  const port = await answerPeers({ ...forming.listen, security, log }, () => answerOf(own, blank));
+/**
+ * Resolves when the directory is formatted, for a new cluster or for the one that a peer belongs to. `security` has a certificate
+ * for no cluster. `mayBeMissed`: no peers were given, perhaps by mistake, so it first listens for a cluster that calls its address.
+ */
+export async function form(peering: Peering, seat: Seat, security: Security, mayBeMissed: boolean): Promise<void> {
+  const { waiting, log, names } = peering;
+  const { directory, allowBuffered, own } = seat;
+  let blank = await store(seat, await recall(peering, seat));
+  let call = { at: systemClock.now(), why: 'it has no peers, and listens whether a cluster misses it' };
+  const refused = (_remote: string, { message }: Error): void => {
+    const caller = /^the certificate of (?:scribe|worker) \S+ is for (the cluster \w+)$/.exec(message)?.[1];
+    const why = `servers of ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
+    if (caller !== undefined) call = { at: systemClock.now(), why };
+  };
+  const port = await answerPeers({ ...seat.listen, security, refused }, () => answerOf(own, blank));
   try {
+    while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiting.pause(call.why);
     for (;;) {
-      const answers = await Promise.all(
-        peers.map((peer) => (peer === own ? answerOf(own, blank) : ask(peer, security))),
-      );
-      const step = nextStep(blank, answers);
+      const step = nextStep(blank, [answerOf(own, blank), ...(await peering.ask())]);
+      waiting.signal.throwIfAborted();
       if (step.kind === 'wait') await waiting.pause(step.why);
       else if (step.kind === 'pledge')
-        blank = await store(directory, { ...blank, pledges: [...blank.pledges, step.cluster] });
+        blank = await store(seat, { ...blank, pledges: [...blank.pledges, step.cluster] });
       else if (step.kind === 'found') {
         await formatScribe(step.cluster, own.scribeId, directory, { allowBuffered });
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
@@ -83,26 +112,40 @@ export async function form(forming: Forming): Promise<void> {
   }
 }
 
-async function recall(directory: string): Promise<Blank> {
-  const path = recordIn(directory);
-  if (!existsSync(path)) return { storageUuid: randomHex(16), sinceMillis: systemClock.wallMillis(), pledges: [] };
+/** The pledges of another scribe's record would let this one format under the uuid of its former self. */
+async function recall(peering: Peering, seat: Seat): Promise<Blank> {
+  const path = recordIn(seat.directory);
+  const record = existsSync(path) ? await readRecord(path) : null;
+  if (record?.address === seat.own.address) return record;
+  if (peering.others.some(({ address }) => address === record?.address))
+    throw notOwn(peering, seat, `belongs to the peer at ${record?.address}`);
+  return { storageUuid: randomHex(16), sinceMillis: systemClock.wallMillis(), pledges: [] };
+}
+
+async function readRecord(path: string): Promise<Blank & { readonly address: unknown }> {
   try {
-    const { schema, storageUuid, sinceMillis, pledges } = JSON.parse(await readFile(path, 'utf8'));
+    const { schema, address, storageUuid, sinceMillis, pledges } = JSON.parse(await readFile(path, 'utf8'));
     if (schema !== SCHEMA) throw new Error(`its schema is ${schema}, and this build reads ${SCHEMA}`);
     const arePledges = Array.isArray(pledges) && pledges.every((pledge) => HEX_128.test(pledge.clusterId));
     if (!HEX_128.test(storageUuid) || !Number.isSafeInteger(sinceMillis) || !arePledges)
       throw new Error('it is malformed');
-    return { storageUuid, sinceMillis, pledges };
+    return { address, storageUuid, sinceMillis, pledges };
   } catch (cause) {
     const message = `cannot use ${path}: ${(cause as Error).message}; remove it, and this scribe starts as a new one`;
     throw new ScriptoriumError('CORRUPT', message, { cause });
   }
 }
 
-async function store(directory: string, blank: Blank): Promise<Blank> {
+async function store({ directory, own }: Seat, blank: Blank): Promise<Blank> {
   const path = recordIn(directory);
-  makeDirectory(dirname(path));
-  await syncFolder(directory);
-  await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...blank })}\n`);
+  await makeDurably(dirname(path));
+  await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...blank, address: own.address })}\n`);
   return blank;
+}
+
+async function makeDurably(path: string): Promise<void> {
+  if (existsSync(path)) return;
+  await makeDurably(dirname(path));
+  makeDirectory(path);
+  await syncFolder(dirname(path));
 }

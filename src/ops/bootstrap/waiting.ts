@@ -1,30 +1,41 @@
 /** Waits for peers, which cannot call this process before they know of it, and says what it waits for. */
-import { pause, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 
 const PAUSE_MILLIS = { min: 100, max: 1000, growth: 1.2 };
 const REPEAT_MILLIS = 60_000;
 
 export class Waiting {
+  readonly signal: AbortSignal;
+  /** Says that from now on, progress depends on others. */
+  begin: () => void = () => {};
+  /** Resolves with the first `begin` or `pause`. */
+  readonly begun = new Promise<void>((resolve) => {
+    this.begin = resolve;
+  });
   readonly #log: Logger;
-  readonly #signal: AbortSignal;
   #why: string | null = null;
   #loggedAt = 0;
   #pauseMillis = PAUSE_MILLIS.min;
 
   constructor(log: Logger, signal: AbortSignal) {
     this.#log = log;
-    this.#signal = signal;
+    this.signal = signal;
   }
 
-  /** The reason for the last pause; null before the first. */
+  /** The reason for the last pause; null before the first, and after `end`. */
   get why(): string | null {
     return this.#why;
   }
 
-  /** Pauses longer while the reason stays the same. Rejects with ABORTED once the signal is aborted. */
+  end(): void {
+    this.#why = null;
+  }
+
+  /** Pauses longer while the reason stays the same. Rejects with the signal's reason as soon as that is aborted. */
   async pause(why: string): Promise<void> {
+    this.signal.throwIfAborted();
+    this.begin();
     const { min, max, growth } = PAUSE_MILLIS;
     const isNew = why !== this.#why;
     this.#why = why;
@@ -33,7 +44,15 @@ export class Waiting {
       this.#loggedAt = systemClock.now();
       this.#log[isNew ? 'info' : 'warn']({ why }, 'waiting');
     }
-    await pause(this.#pauseMillis);
-    if (this.#signal.aborted) throw new ScriptoriumError('ABORTED', `stopped while waiting: ${why}`);
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        cancel();
+        this.signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      const cancel = systemClock.setTimer(this.#pauseMillis, wake);
+      this.signal.addEventListener('abort', wake);
+    });
+    this.signal.throwIfAborted();
   }
 }

@@ -1,5 +1,5 @@
 /** Writes a run as a HdrHistogram interval log: one histogram for each second. Many tools merge and draw such logs. */
-import { decodeFromCompressedBase64, HistogramLogWriter } from '../load/latencies.ts';
+import { countsOf } from '../load/latencies.ts';
 import { nameOf } from './findings.ts';
 import type { BenchRun } from './run.ts';
 
@@ -7,25 +7,23 @@ import type { BenchRun } from './run.ts';
 const MICROS_PER_MILLI = 1000;
 
 export function intervalLogOf({ steps }: BenchRun): string {
-  let text = '';
-  const writer = new HistogramLogWriter((line) => {
-    text += line;
-  });
-  writer.outputLogFormatVersion();
-  writer.outputComment('[Histograms are in microseconds, Interval_Max is in milliseconds]');
+  const lines = [
+    '#[Histogram log format version 1.3]',
+    '#[Histograms are in microseconds, Interval_Max is in milliseconds]',
+  ];
   const start = Date.parse(steps[0]?.environment.time ?? '');
-  if (!Number.isNaN(start)) writer.outputStartTime(start);
-  writer.outputLegend();
+  if (!Number.isNaN(start))
+    lines.push(`#[StartTime: ${(start / 1000).toFixed(3)} (seconds since epoch), ${new Date(start)}]`);
+  lines.push('"StartTimestamp","Interval_Length","Interval_Max","Interval_Compressed_Histogram"');
   for (const step of steps) {
     const { time } = step.environment;
     // A tag may hold neither spaces nor commas.
     const tag = nameOf(step, steps).replaceAll(/[ ,]+/g, '-');
     const begun = (Date.parse(time) - start) / 1000;
     for (const [second, { histogram: encoded }] of step.result.perSecond.entries()) {
-      const histogram = decodeFromCompressedBase64(encoded);
-      histogram.tag = tag;
-      writer.outputIntervalHistogram(histogram, begun + second, begun + second + 1, MICROS_PER_MILLI);
+      const maxMillis = (countsOf(encoded).at(-1)?.micros ?? 0) / MICROS_PER_MILLI;
+      lines.push(`Tag=${tag},${(begun + second).toFixed(3)},1.000,${maxMillis.toFixed(3)},${encoded}`);
     }
   }
-  return text;
+  return `${lines.join('\n')}\n`;
 }

@@ -52,6 +52,12 @@ const STALL_MILLIS = 250;
 
 type Scratch = ReturnType<typeof scratchDirectory>;
 
+export async function makeHome({ lazyDisk = false }: Pick<ClusterOptions, 'lazyDisk'>) {
+  const scratch = scratchDirectory();
+  const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
+  return { scratch, directory, disk: lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null };
+}
+
 async function layOut(directory: string, options: ClusterOptions): Promise<Omit<Layout, 'clusterId'>> {
   const { scribes = 3, workers = 3, relayed = false } = options;
   const ports = await freePorts(3 * scribes + 5 * workers);
@@ -82,7 +88,7 @@ export class Cluster extends LocalCluster {
   readonly #disk: LazyDisk | null;
   #nonVoters = 0;
 
-  private constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
+  protected constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
     const { machine } = options;
     super(layout, { ...options, machine: typeof machine === 'function' ? machine(scratch.path) : machine });
     this.machineDirectory = scratch.path;
@@ -94,11 +100,9 @@ export class Cluster extends LocalCluster {
 
   /** Makes the directories and starts nothing. */
   static async create(options: ClusterOptions = {}): Promise<Cluster> {
-    const { tls = false, lazyDisk = false, initFlags = [] } = options;
-    const scratch = scratchDirectory();
-    const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
+    const { tls = false, initFlags = [] } = options;
+    const { scratch, directory, disk } = await makeHome(options);
     const layout = await layOut(directory, options);
-    const disk = lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null;
     const scribes = layout.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
     const flags = [...scribes, ...(tls ? ['--certificates'] : []), ...initFlags];
     const { code, stderr } = await runCommand(
@@ -113,10 +117,7 @@ export class Cluster extends LocalCluster {
     const { clusterId } = await readClusterFile(clusterFileIn(directory));
     const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);
     if (tls) for (const { id } of cluster.workers) await cluster.certify('worker', id);
-    for (const { id, address, behind } of cluster.scribes)
-      if (behind !== undefined) cluster.#relays.set(id, await Relay.start(address, behind, options.speed));
-    for (const { id, address, behind } of cluster.workers)
-      if (behind !== undefined) cluster.#workerRelays.set(id, await Relay.start(address, behind, options.speed));
+    await cluster.startRelays();
     return cluster;
   }
 
@@ -125,7 +126,7 @@ export class Cluster extends LocalCluster {
     const cluster = await Cluster.create(options);
     try {
       await cluster.startAll();
-      await cluster.#agreedLeader();
+      await cluster.agreedLeader();
     } catch (error) {
       await cluster.end();
       throw error;
@@ -200,6 +201,16 @@ export class Cluster extends LocalCluster {
     if (this.tls !== undefined) await this.certify('scribe', id, place.directory);
     await this.startScribe(id, ['--join', this.clusterFile, '--id', id]);
     return place;
+  }
+
+  /** Gives a scribe a blank disk, as an operator would do it. */
+  async replaceDisk(id: string): Promise<void> {
+    await this.process(id).killHard();
+    await this.startNonVoter(id, id);
+    await until(`${id} to be replaced`, async () => {
+      const { code } = await scriptorium('members', 'replace', '--id', id, '--cluster', this.clusterFile);
+      return code === 0 ? true : undefined;
+    });
   }
 
   /** Ends a scribe that the members have let go, and removes its directory. */
@@ -298,7 +309,7 @@ export class Cluster extends LocalCluster {
   }
 
   /** Workers that start together may both stand for election. The first leader then lasts only a moment. */
-  async #agreedLeader(): Promise<void> {
+  protected async agreedLeader(): Promise<void> {
     await until('a leader that all workers follow', async () => {
       const leader = await this.leader();
       const statuses = await Promise.all(this.workers.map(({ id }) => this.workerStatus(id)));
@@ -318,6 +329,13 @@ export class Cluster extends LocalCluster {
     for (const relay of this.#allRelays()) relay.close();
     await this.#disk?.unmount();
     this.#remove();
+  }
+
+  protected async startRelays(): Promise<void> {
+    for (const { id, address, behind } of this.scribes)
+      if (behind !== undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
+    for (const { id, address, behind } of this.workers)
+      if (behind !== undefined) this.#workerRelays.set(id, await Relay.start(address, behind, this.#speed));
   }
 
   #disksOf(ids: readonly string[]): readonly string[] {

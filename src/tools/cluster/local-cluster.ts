@@ -20,7 +20,7 @@ interface LocalServer {
   readonly id: string;
   /** `host:port` for links and clients. */
   readonly address: string;
-  /** `host:port` of /status. */
+  /** `host:port`, and perhaps a path, before /status. */
   readonly admin: string;
   /** Where it listens behind a relay; without it, at its address. */
   readonly behind?: string;
@@ -74,7 +74,7 @@ export const scribeName = (position: number): string => String.fromCharCode('a'.
 export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 export class LocalCluster {
-  readonly clusterId: string;
+  clusterId: string;
   readonly directory: string;
   readonly clusterFile: string;
   readonly scribes: LocalScribe[];
@@ -174,7 +174,7 @@ export class LocalCluster {
     try {
       // A frozen process takes the connection and says nothing.
       const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
-      return (await response.json()) as T;
+      return ((await response.json()) as T | null) ?? undefined;
     } catch {
       return undefined;
     }

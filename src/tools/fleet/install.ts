@@ -1,11 +1,13 @@
 /** Puts the fleet's folder, a release and the files of the servers on a host. Each step can be interrupted and repeated. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
+import { MISSING_SDK, S3_SDK } from '../../ops/archive/store/s3-sdk.ts';
 import { type Fleet, filesOf } from './fleet.ts';
 import { type Host, outputOf, PROGRAM, type Progress } from './host.ts';
 import { type HostFacts, markerOf } from './probe.ts';
-import { compressedNode, type Release } from './release.ts';
+import { compressedNode, hasS3, type Release } from './release.ts';
 import { putFile, putLink, sh } from './shell.ts';
 import { scriptOf, unitNameOf, unitOf, unitPathOf } from './supervision.ts';
 
@@ -46,6 +48,8 @@ async function provideNode(host: Host, { node }: HostFacts, progress: Progress):
 
 /** Brings a release unless it is there, and tries it: Node, the native binary, and the settings. No server uses it yet. */
 export async function bringRelease(host: Host, facts: HostFacts, release: Release, progress: Progress): Promise<void> {
+  if (!hasS3() && (await isThere(host, host.path('package', 'node_modules', S3_SDK))))
+    throw new ScriptoriumError('BAD_OPTION', `its release can use buckets, and this one could not: ${MISSING_SDK}`);
   const path = host.path('releases', release.name);
   if (!(await isThere(host, path))) {
     const node = await provideNode(host, facts, progress);

@@ -12,6 +12,7 @@ import { gzip } from 'node:zlib';
 import { cLibrary } from '../../base/addon/binary.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { VERSION } from '../../base/version.ts';
+import { S3_SDK } from '../../ops/archive/store/s3-sdk.ts';
 
 const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
 const NOT_RUN = /\.(?:map|[cm]?ts)$/;
@@ -78,16 +79,20 @@ function filesBelow(source: string, path: string): ArchivedFile[] {
 function dependenciesOf(directory: string): readonly (readonly [string, string])[] {
   const manifest = join(directory, 'package.json');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(readFileSync(manifest, 'utf8'));
-  return Object.keys({ ...dependencies, ...optionalDependencies }).flatMap((name) => {
+  const optional = { ...optionalDependencies, ...(directory === PACKAGE && { [S3_SDK]: '*' }) };
+  return Object.keys({ ...dependencies, ...optional }).flatMap((name) => {
     const candidates = (createRequire(manifest).resolve.paths(`${name}/package.json`) ?? []).map((at) =>
       join(at, name),
     );
     const found = candidates.find((path) => existsSync(join(path, 'package.json')));
     if (found !== undefined) return [[name, realpathSync(found)] as const];
-    if (name in optionalDependencies) return [];
+    if (name in optional) return [];
     throw new ScriptoriumError('NOT_BUILT', `${directory} needs the package ${name}: install this package again`);
   });
 }
+
+/** Whether a release gets the client for S3, which it does if that is installed here. */
+export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => name === S3_SDK);
 
 /** Returns the directory of each dependency by its path in a release. One lies below its user if versions conflict. */
 function layOutDependencies(): ReadonlyMap<string, string> {

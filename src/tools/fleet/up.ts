@@ -6,6 +6,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { randomHex } from '../../base/random.ts';
 import { addressOf } from '../../net/address.ts';
+import { checkSdkFor } from '../../ops/archive/store/s3-sdk.ts';
 import { describePoint } from '../../ops/operator/archive/wording.ts';
 import {
   createCluster,
@@ -341,6 +342,7 @@ async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<voi
 /** Resolves when the cluster is healthy. */
 export async function fleetUp(options: UpOptions): Promise<Fleet> {
   const { home, replace, progress } = options;
+  for (const url of [options.archive.url, options.from]) await checkSdkFor(url); // the hosts get it from here
   const known = await readFleetFile(home);
   if (known !== null) assertSame(known, options);
   const fleet = new Fleet(home, known ?? (await plan(options)));

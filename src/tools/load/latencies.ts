@@ -1,13 +1,5 @@
 /** Latency histograms with three significant digits, in the format of HdrHistogram, which many tools read. */
-import {
-  build,
-  decodeFromCompressedBase64,
-  encodeIntoCompressedBase64,
-  type Histogram,
-  JsHistogram,
-} from 'hdr-histogram-js';
-
-export { decodeFromCompressedBase64, HistogramLogWriter } from 'hdr-histogram-js';
+import { decodeCounts, encodeCounts } from './hdr-format.ts';
 
 /** Percentiles in microseconds. */
 export interface Latencies {
@@ -35,49 +27,43 @@ function lowestMicrosOf(bucket: number): number {
   return (bucket - (shift << BUCKET_BITS)) << shift;
 }
 
+const highestMicrosOf = (bucket: number): number => lowestMicrosOf(bucket + 1) - 1;
+
+const BUCKETS = bucketOf(HIGHEST_MICROS) + 1;
+
 export class LatencyHistogram {
-  /** Counts that are not in the histogram yet. The library finds a bucket with Math.pow, which is too slow for each call. */
-  readonly #recent = new Uint32Array(bucketOf(HIGHEST_MICROS) + 1);
-  #hasRecent = false;
-  readonly #histogram: Histogram = build({
-    bitBucketSize: 32,
-    lowestDiscernibleValue: 1,
-    highestTrackableValue: HIGHEST_MICROS,
-    numberOfSignificantValueDigits: 3,
-  });
+  readonly #counts = new Float64Array(BUCKETS);
+  #count = 0;
 
   record(millis: number): void {
-    this.#recent[bucketOf(Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000))))]! += 1;
-    this.#hasRecent = true;
-  }
-
-  get histogram(): Histogram {
-    if (!this.#hasRecent) return this.#histogram;
-    for (let bucket = 0; bucket < this.#recent.length; bucket += 1) {
-      const count = this.#recent[bucket]!;
-      if (count > 0) this.#histogram.recordValueWithCount(lowestMicrosOf(bucket), count);
-    }
-    this.#recent.fill(0);
-    this.#hasRecent = false;
-    return this.#histogram;
+    this.#counts[bucketOf(Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000))))]! += 1;
+    this.#count += 1;
   }
 
   /** Adds all latencies of another histogram. This is exact, whereas percentiles must never be averaged. */
   add(other: LatencyHistogram): void {
-    this.histogram.add(other.histogram);
+    for (let bucket = 0; bucket < BUCKETS; bucket += 1) this.#counts[bucket]! += other.#counts[bucket]!;
+    this.#count += other.#count;
   }
 
   reset(): void {
-    this.histogram.reset();
+    this.#counts.fill(0);
+    this.#count = 0;
   }
 
   get count(): number {
-    return this.histogram.totalCount;
+    return this.#count;
   }
 
   /** Returns a percentile in microseconds; 0 if nothing was recorded. */
   percentile(percent: number): number {
-    return this.count === 0 ? 0 : this.histogram.getValueAtPercentile(percent);
+    // A product that should be whole may come out a little above.
+    let left = Math.max(1, Math.ceil((percent / 100) * this.#count * (1 - Number.EPSILON)));
+    for (let bucket = 0; bucket < BUCKETS; bucket += 1) {
+      left -= this.#counts[bucket]!;
+      if (left <= 0) return highestMicrosOf(bucket);
+    }
+    return 0;
   }
 
   summary(): Latencies {
@@ -93,20 +79,11 @@ export class LatencyHistogram {
 
   /** All counts as text, in HdrHistogram's compressed format V2. */
   encoded(): string {
-    return encodeIntoCompressedBase64(this.histogram);
+    return encodeCounts(this.#counts, HIGHEST_MICROS);
   }
 }
 
 /** Returns each recorded latency in microseconds with the number of calls, in ascending order. Throws if it is no histogram. */
 export function countsOf(encoded: string): { readonly micros: number; readonly count: number }[] {
-  const histogram = decodeFromCompressedBase64(encoded);
-  if (!(histogram instanceof JsHistogram)) throw new TypeError('this histogram cannot be read');
-  const counts: { micros: number; count: number }[] = [];
-  const values = histogram.recordedValuesIterator;
-  values.reset();
-  while (values.hasNext()) {
-    const { valueIteratedTo: micros, countAddedInThisIterationStep: count } = values.next();
-    counts.push({ micros, count });
-  }
-  return counts;
+  return decodeCounts(encoded, BUCKETS).map(({ bucket, count }) => ({ micros: highestMicrosOf(bucket), count }));
 }

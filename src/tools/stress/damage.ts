@@ -3,7 +3,6 @@ import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, 
 import { join } from 'node:path';
 import { BLOBS_FOLDER } from '../../storage/blobs/folder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
 import type { Random } from './random.ts';
 
@@ -66,16 +65,6 @@ function flipBitIn(path: string, random: Random): boolean {
   }
 }
 
-/** Gives a scribe a blank disk, as an operator would do it. */
-export async function replaceDisk(cluster: Cluster, id: string): Promise<void> {
-  await cluster.process(id).killHard();
-  await cluster.startNonVoter(id, id);
-  await until(`${id} to be replaced`, async () => {
-    const { code } = await scriptorium('members', 'replace', '--id', id, '--cluster', cluster.clusterFile);
-    return code === 0 ? true : undefined;
-  });
-}
-
 /** Resolves to false if the leader reports that the scribe lacks what it has acknowledged (S40), else when it has caught up. */
 async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
   const leader = await cluster.leader();
@@ -97,6 +86,6 @@ export async function restartOrReplace(cluster: Cluster, id: string): Promise<'r
     () => false,
   );
   if (hasStarted && (await isCounted(cluster, id))) return 'restarted';
-  await replaceDisk(cluster, id);
+  await cluster.replaceDisk(id);
   return 'replaced';
 }

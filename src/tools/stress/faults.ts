@@ -3,13 +3,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
+import { NodeCluster } from '../cluster/node-cluster.ts';
 import { until } from '../cluster/until.ts';
 import { runCopy } from './archive/copy.ts';
 import type { Harm, HarmedStore } from './archive/harmed-store.ts';
 import type { Clocks } from './clocks.ts';
-import { flipBit, flipBitsInPacks, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
+import { flipBit, flipBitsInPacks, flipMarked, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';
-import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
+import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
 /** What a cluster depends on beside its servers and their disks. */
 interface Environment {
@@ -21,6 +22,7 @@ export type Fault = (cluster: Cluster, random: Random, environment: Environment)
 
 /** Of an operator's command. */
 const ATTEMPTS = 5;
+const BLOCKED_SECONDS = 2;
 
 const idsOf = (servers: readonly { readonly id: string }[]): string[] => servers.map(({ id }) => id);
 const everyone = (cluster: Cluster): string[] => [...idsOf(cluster.scribes), ...idsOf(cluster.workers)];
@@ -90,7 +92,7 @@ export const FAULTS = {
     ] as const);
     await Promise.all(ids.map((id) => cluster.process(id).killHard()));
     await Promise.all(ids.map((id) => start(cluster, id)));
-    return `${what}, started again at once`;
+    return `${cluster instanceof NodeCluster ? 'all nodes' : what}, started again at once`;
   },
   pause: async (cluster, random) => {
     const id = await someone(cluster, random);
@@ -99,6 +101,19 @@ export const FAULTS = {
     cluster.process(id).kill('SIGCONT');
     return `${id}, for ${time}`;
   },
+  restart: async (cluster) => {
+    const stopped = cluster.workers.map(({ id }) => cluster.process(id));
+    await restartInTurn(cluster);
+    for (const { exited, output } of stopped)
+      if ((await exited).code !== 0) throw new Error(`a node has failed while it stopped:\n${output}`);
+    return 'the nodes were stopped and started in turn';
+  },
+  'blocked-loop': async (cluster) => {
+    const { id, http } = await cluster.leader();
+    await (await fetch(`http://${http}/block/${1000 * BLOCKED_SECONDS}`)).text();
+    const outcome = (await cluster.leader()).id === id ? 'still leads' : 'leads no more';
+    return `the application of ${id} for ${BLOCKED_SECONDS} s; it ${outcome}`;
+  },
   partition: async (cluster, random) => {
     const { id } = await cluster.leader();
     const scribes = idsOf(cluster.scribes);
@@ -106,7 +121,7 @@ export const FAULTS = {
     cluster.split([id, ...few]);
     const time = await hold(random, 500, 4_000);
     cluster.heal();
-    return `${[id, ...few].join(', ')} cut off from the rest, for ${time}; ${id} led`;
+    return `${[...new Set([id, ...few])].join(', ')} cut off from the rest, for ${time}; ${id} led`;
   },
   'one-way': async (cluster, random) => {
     const { id } = await cluster.leader();
@@ -192,7 +207,7 @@ export const FAULTS = {
   },
   wipe: async (cluster, random) => {
     const id = random.pick(idsOf(cluster.scribes));
-    await replaceDisk(cluster, id);
+    await cluster.replaceDisk(id);
     return `the disk of scribe ${id} lost, a blank one in its place`;
   },
   'bit-flip': async (cluster, random) => {
@@ -257,7 +272,25 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
 ];
 /** With one of these, the cluster has an archive. */
 export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
-export const DEFAULT_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
+
+const ONLY_EMBEDDED: readonly FaultName[] = ['restart', 'blocked-loop'];
+const NO_CLOCK = "this tool cannot set the clock of a node's thread";
+const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
+  clock: NO_CLOCK,
+  'clock-step': NO_CLOCK,
+  'sick-scribe': 'a scribe cannot stand still while the worker in its process restarts',
+  members: 'the nodes keep their list of peers',
+  copy: "this tool cannot put a node's thread on another network",
+};
+
+/** Why a fault cannot be made in this kind of cluster, or null. */
+export function whyUnfit(name: FaultName, isEmbedded: boolean): string | null {
+  if (!isEmbedded) return ONLY_EMBEDDED.includes(name) ? 'it needs --embedded' : null;
+  return name in NOT_EMBEDDED ? `it does not go with --embedded: ${NOT_EMBEDDED[name]}` : null;
+}
+
+export const faultsFor = (isEmbedded: boolean): FaultName[] =>
+  FAULT_NAMES.filter((name) => whyUnfit(name, isEmbedded) === null);
 
 /** Gives one fault after the other. All come once before any comes again. */
 export function orderOf(seed: number, faults: readonly FaultName[]): () => FaultName {

@@ -6,7 +6,9 @@ import { NAMED_LOGS } from '../../apps/logs/module.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
+import { applicationClient } from '../cluster/application-client.ts';
 import { Cluster } from '../cluster/cluster.ts';
+import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import { HarmedStore } from './archive/harmed-store.ts';
 import { judgeRestore } from './archive/restore.ts';
@@ -24,8 +26,10 @@ export interface OwnClusterOptions {
   readonly hasLogs?: boolean;
   /** With `hasLogs`: they are those of a typed state machine. */
   readonly isTyped?: boolean;
-  /** All links use TLS. Only with the key-value store. */
+  /** All links use TLS. Not for the workload `streams`. */
   readonly hasCertificates?: boolean;
+  /** Three applications call `startNode`. Their links always use TLS, and `program` does not count. */
+  readonly isEmbedded?: boolean;
   /** Gets a directory with what the servers print. */
   readonly directory: string;
   /** The `scriptorium` script that the servers run. Default: the one of this package. */
@@ -35,10 +39,11 @@ export interface OwnClusterOptions {
 /** Several packs a second, so that each fault falls into the writing, merging or deleting of one. */
 const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
 
+const SNAPSHOT_LOG_MIB = 16;
 /** Nearly all records are soon cold, and snapshots are frequent. */
 const WITH_ARCHIVE = {
   scribeFlags: ['--max-local-mib', '1'],
-  workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', '16'],
+  workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', String(SNAPSHOT_LOG_MIB)],
 };
 
 /** What the cluster has in common with a restore of it. */
@@ -59,17 +64,26 @@ function serverOptions({ directory, program, hasLogs = false }: OwnClusterOption
 async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive: string | null): Promise<Cluster> {
   const { faults, hasLogs = false, isTyped = false, hasCertificates = false } = options;
   const servers = serverOptions(options, clocks);
-  return await Cluster.start({
-    ...servers,
-    relayed: 'all',
-    tls: hasCertificates,
+  const common = {
+    logDirectory: servers.logDirectory,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
-    machine: (path) => {
+    machine: (path: string) => {
       if (isTyped) writeTypedBase(path);
       else writeBase(path, hasLogs ? NAMED_LOGS : KEY_VALUE_STORE);
       writeRelease(path, 1);
       return writeMachine(path, 1);
     },
+  };
+  if (options.isEmbedded === true) {
+    const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
+    const machineOptions = hasLogs ? { packing: SMALL_PACKS } : undefined;
+    return await NodeCluster.form({ ...common, machineOptions, settings: { allowBuffered: true, ...archived } });
+  }
+  return await Cluster.start({
+    ...servers,
+    ...common,
+    relayed: 'all',
+    tls: hasCertificates,
     ...(archive !== null && {
       scribeFlags: [...servers.scribeFlags, ...WITH_ARCHIVE.scribeFlags],
       workerFlags: [...servers.workerFlags, '--archive', archive, ...WITH_ARCHIVE.workerFlags],
@@ -91,10 +105,16 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const next = orderOf(options.seed, options.faults);
   const pidsOf = (servers: readonly { readonly id: string }[]): number[] =>
     servers.map(({ id }) => cluster.process(id).pid);
+  const http = cluster.workers.map((worker) => worker.http);
+  let answered = 0;
   return {
     clusterFile: cluster.clusterFile,
     workers: cluster.workers.map(({ address }) => address),
-    http: cluster.workers.map(({ http }) => http),
+    http,
+    ...(options.isEmbedded === true && {
+      throughApplications: () => applicationClient(http, () => answered++),
+      figures: () => ({ 'calls answered through the applications': answered }),
+    }),
     access: { ...ANYBODY, security },
     tls,
     prefix: '',

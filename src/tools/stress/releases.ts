@@ -60,14 +60,19 @@ export function writeMachine(directory: string, version: number): string {
   return path;
 }
 
-/** Restarts one worker after the other with a release. Resolves with the leader's refusal, or with null when it runs. */
-export async function rollOut(cluster: Cluster, number: number, isLossy = false): Promise<string | null> {
-  writeRelease(cluster.machineDirectory, number, isLossy);
+/** Stops and starts one worker after the other, as an operator would. */
+export async function restartInTurn(cluster: Cluster): Promise<void> {
   for (const { id } of cluster.workers) {
     await cluster.process(id).stop();
     await cluster.startWorker(id);
     await until(`${id} to serve`, async () => (await cluster.workerStatus(id))?.notReady === null || undefined);
   }
+}
+
+/** Restarts the workers in turn with a release. Resolves with the leader's refusal, or with null when it runs. */
+export async function rollOut(cluster: Cluster, number: number, isLossy = false): Promise<string | null> {
+  writeRelease(cluster.machineDirectory, number, isLossy);
+  await restartInTurn(cluster);
   const outcome = async (): Promise<string | null | undefined> => {
     const status = await cluster.workerStatus((await cluster.leader()).id);
     if (status?.code === status?.startedCode && status !== undefined) return null;

@@ -110,7 +110,12 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      figures: Object.assign({}, ...this.#workloads.map((it) => it.figures()), this.#restored),
+      figures: Object.assign(
+        {},
+        ...this.#workloads.map((it) => it.figures()),
+        this.#target.figures?.(),
+        this.#restored,
+      ),
       phases: this.#phases,
       faults: this.#timeline.faults,
       recorded: this.#timeline.finish(),

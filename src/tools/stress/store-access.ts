@@ -7,10 +7,13 @@ import { encodeCommand, encodeQuery } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { Client } from '../../node/client/client.ts';
+import type { LogService } from '../../node/client/log-service.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
 
 const KEYS_AT_ONCE = 1000;
+
+export type Caller = LogService & Pick<Client, 'close'>;
 
 /** How a call ended, with what was said about it. */
 export type Said =
@@ -66,11 +69,11 @@ export const interpretRead = (action: Action, answer: Uint8Array): Said =>
   interpret(action, repliesToQuery(answer, 1)[0] as Reply);
 
 export class ClientAccess implements StoreAccess {
-  readonly #client: Promise<Client>;
+  readonly #client: Promise<Caller>;
 
-  /** `tls`: the directory with the certificates. */
-  constructor(addresses: readonly string[], tls?: string) {
-    this.#client = Client.connect({ workers: addresses, tls });
+  /** `through`: a caller, or the addresses of workers. `tls`: the directory with the certificates for those. */
+  constructor(through: Promise<Caller> | readonly string[], tls?: string) {
+    this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }
 
   async ready(): Promise<void> {

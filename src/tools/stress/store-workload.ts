@@ -12,7 +12,7 @@ import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { ClientAccess } from './store-access.ts';
-import type { Figures, Servers } from './target.ts';
+import { callerOf, type Figures, type Servers } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
 
@@ -27,7 +27,7 @@ const KEPT_VALUES = 100;
 export async function openStore(context: WorkloadContext): Promise<Workload> {
   const { target, random, observe } = context;
   const { workers, tls, access, prefix } = target;
-  const accesses = Array.from({ length: CLIENTS }, () => new ClientAccess(workers, tls));
+  const accesses = Array.from({ length: CLIENTS }, (_, number) => new ClientAccess(callerOf(target, number)));
   const readers = workers.map((address) => new WorkerReader(address, access));
   const load = new Load(accesses, random.fork(), { prefix, observe, readers });
   try {

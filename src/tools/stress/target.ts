@@ -1,6 +1,8 @@
 /** The cluster that a run writes to and judges: one of its own, or one that somebody else runs. */
 import type { Access } from '../../net/security.ts';
+import { Client } from '../../node/client/client.ts';
 import type { ServerPids } from './memory.ts';
+import type { Caller } from './store-access.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
 
 /** Counts by what they count, in words. They show that the run did what it claims to have tried. */
@@ -15,7 +17,14 @@ export interface Servers {
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;
+  /** If applications embed the servers: a way to call through them. */
+  throughApplications?(): Caller;
 }
+
+/** The caller with this number in a workload. Each second one calls through the applications, if there are any. */
+export const callerOf = async (servers: Omit<Servers, 'access'>, number: number): Promise<Caller> =>
+  (number % 2 === 1 ? servers.throughApplications?.() : undefined) ??
+  (await Client.connect({ workers: servers.workers, tls: servers.tls }));
 
 export interface Target extends Servers {
   readonly clusterFile: string;
@@ -32,5 +41,6 @@ export interface Target extends Servers {
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
   /** If it has an archive: restores that into a new cluster, which runs until `judge` has ended. */
   restore?(judge: (restored: Servers) => Promise<void>): Promise<Figures>;
+  figures?(): Figures;
   end(): Promise<void>;
 }

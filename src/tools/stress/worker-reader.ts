@@ -5,6 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeQuery } from '../../apps/kv/format.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
+import { workerAt } from '../../net/address.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import { connectTo } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
@@ -23,7 +24,7 @@ export class WorkerReader implements StoreAccess {
   #isClosed = false;
 
   constructor(address: string, access: Access) {
-    this.#address = address;
+    this.#address = workerAt(address);
     this.#access = access;
   }
 

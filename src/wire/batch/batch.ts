@@ -343,6 +343,8 @@ export function cutBatch(batch: Batch, index: Index): Batch {
 export class BatchCursor {
   readonly #bytes: Uint8Array;
   #offset = 0;
+  /** Where the current batch ends. Entries that were cut off it may lie between its last one and there. */
+  #end = 0;
   /** Number of entries in the current batch that have not been returned yet. */
   #left = 0;
   #index = 0;
@@ -359,6 +361,7 @@ export class BatchCursor {
   /** The next entry as a view; null after the last. Throws BAD_BATCH for one that runs past the end of the input. */
   next(): Uint8Array | null {
     while (this.#left === 0) {
+      this.#offset = this.#end;
       if (this.#offset === this.#bytes.length) return null;
       this.#enterBatch();
     }
@@ -374,7 +377,8 @@ export class BatchCursor {
   #enterBatch(): void {
     const { firstIndex, count } = readBatchPlace(this.#bytes, this.#offset);
     const hasCommands = !isBulk(KINDS[this.#bytes[this.#offset + KIND_OFFSET]!]!);
-    this.#offset += BATCH_HEADER_BYTES + (hasCommands ? 0 : u32At(this.#bytes, this.#offset + SECTION_BYTES_OFFSET));
+    this.#end += BATCH_HEADER_BYTES + u32At(this.#bytes, this.#offset + SECTION_BYTES_OFFSET);
+    this.#offset += BATCH_HEADER_BYTES;
     this.#index = firstIndex - 1;
     this.#left = hasCommands ? count : 0;
   }

@@ -13,6 +13,7 @@ import { Records } from '../../../src/apps/logs/state/records.ts';
 import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/service.ts';
 import { MAX_LATER_PACKS } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';
@@ -316,6 +317,18 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   assert.deepEqual([inExtent.nextIndex, inExtent.ownPartOf(0).count, live()], [3, 2, [shared]]);
   const own = place(inExtent, 2);
   assert.deepEqual([inExtent.byteLength, live()], [40, [own]]);
+});
+
+test('a packer whose worker stops warns of nothing', async (context) => {
+  const warn = context.mock.method(silentLogger, 'warn');
+  const world = new PackedLogs(context, 1024);
+  world.packs.disturb = () => {
+    throw new ScriptoriumError('CLOSED', 'the worker was stopped');
+  };
+  await world.logs.log('a').append(Buffer.alloc(4000));
+  await world.pass(500);
+  assert.match(String(world.packer.error), /^packing: the worker was stopped/);
+  assert.equal(warn.mock.callCount(), 0);
 });
 
 test('a packer that fails says why, a lost pack is no gap, and both mend', async (context) => {

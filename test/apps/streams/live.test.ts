@@ -12,7 +12,7 @@ import { localStreams, TEXT } from './local-streams.ts';
 function listen(handler: Handler, name: string, isFlowing = true) {
   const written: (Uint8Array | string)[] = [];
   const exchange: Exchange = {
-    ...{ scheme: 'http', method: 'GET', path: `/v1/stream/${name}`, query: 'offset=-1&live=sse' },
+    ...{ via: 'http', method: 'GET', path: `/v1/stream/${name}`, query: 'offset=-1&live=sse' },
     ...{ body: Buffer.alloc(0), caller: ANYBODY, isAborted: false, onAbort: null, onDrain: null },
     header: () => undefined,
     respond: (status) => assert.fail(`status ${status}`),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import fc from 'fast-check';
 import { type CheckOptions, checkMachine, MachineCheckError } from '../../../src/testing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import shop from './machines/shop-1.ts';
@@ -104,6 +105,16 @@ for (const { name, text, kind, steps, length = steps?.length, message = /seed 1/
     assert.match(failure.message, message);
   });
 
+test('shrinks the inputs of an arbitrary', async () => {
+  const text = typed({ body: 'if (_.cents >= 700) performance.now();' }).replace(
+    'act: command(',
+    "act: command({ '~standard': { validate: (value) => ({ value }) } }, ",
+  );
+  const act = fc.record({ cents: fc.nat(10_000), note: fc.string() });
+  const { steps } = await failureOf(text, { commands: { act } });
+  assert.deepEqual(steps, [OPEN, "commands.act({ cents: 700, note: '' })"]);
+});
+
 test('passes a sound machine with inputs from its schemas, which meet', async () => {
   const { calls, snapshots } = await checkMachine(shop, { runs: 2 });
   const { returned, refused, ...others } = calls['commands.hold']!;
@@ -115,6 +126,9 @@ test('inputs for a name that the machine lacks are refused, by the compiler too'
   const commands = { hodl: [{ seat: 'A1', millis: 1 }] };
   // @ts-expect-error: there is no such command
   await assert.rejects(checkMachine(shop, { commands }), /commands\.hodl: the machine has no such name/);
+  ({ commands: { hold: fc.record({ seat: fc.string(), millis: fc.nat() }) } }) satisfies CheckOptions<typeof shop>;
+  // @ts-expect-error: a seat is no number
+  ({ commands: { hold: fc.record({ seat: fc.nat(), millis: fc.nat() }) } }) satisfies CheckOptions<typeof shop>;
 });
 
 test('the seed decides the steps', async () => {
@@ -135,6 +149,6 @@ test('does not pass what it could not run', async () => {
     "act: command({ '~standard': { validate: () => ({ issues: [{ message: 'never' }] }) } }, ",
   );
   await assert.rejects(checkMachine(moduleOf(picky)), /commands\.act: its schema offers no JSON Schema/);
-  const invalid = await failureOf(picky, { commands: { act: ({ integer }) => integer(1, 3) }, runs: 1 });
+  const invalid = await failureOf(picky, { commands: { act: fc.nat() }, runs: 1 });
   assert.match(invalid.message, /no input has reached the handler of commands\.act/);
 });

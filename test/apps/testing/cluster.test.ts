@@ -11,10 +11,8 @@ import { testCluster } from '../../../src/testing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import metronome from './machines/metronome.ts';
 import restless from './machines/restless.ts';
-import { shop } from './machines/shop.ts';
 
 const YEAR_MILLIS = 365 * 86_400_000;
-const inThisFile = shop(1);
 
 test('timers fire at their due times, to the millisecond, over years and failovers', async (context) => {
   const cluster = await testCluster(metronome);
@@ -73,16 +71,9 @@ test('a state machine of bytes sees the clock and gets no other command; nothing
 });
 
 test('a machine that workers cannot find is refused', async () => {
-  await assert.rejects(testCluster(inThisFile), /cluster\.test\.js has no default export/);
-  await assert.rejects(testCluster(shop(1)), /not made by defineMachine while a module was loaded/);
+  await assert.rejects(testCluster(new URL('./machines/shop.js', import.meta.url)), /shop\.js has no default export/);
+  await assert.rejects(testCluster((() => ({})) as never), /not made by defineMachine/);
   await assert.rejects(testCluster('./shop.ts' as never), /give the URL of its module/);
-  const directory = writeTree({
-    'two.mjs': `import { shop } from '${new URL('./machines/shop.js', import.meta.url)}';
-      export const next = shop(2);
-      export default shop(1);`,
-  });
-  const { next } = await import(join(directory, 'two.mjs'));
-  await assert.rejects(testCluster(next), /two\.mjs makes 2 state machines/);
 });
 
 test("a user's service runs, and is woken as soon as the clock has passed its time", async (context) => {

@@ -1,9 +1,9 @@
 /** Inputs that are drawn from a JSON Schema pass the schema that it was made of, and are few. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 import { z } from 'zod';
-import { chanceOf } from '../../../src/apps/testing/check/chance.ts';
-import { drawFrom, type JsonSchema } from '../../../src/apps/testing/check/from-schema.ts';
+import { arbitraryOf, type JsonSchema } from '../../../src/apps/testing/check/from-schema.ts';
 
 const Tree: z.ZodType = z.object({ children: z.array(z.lazy(() => Tree)) });
 const SCALARS = [
@@ -20,6 +20,7 @@ const SCALARS = [
 ];
 const CONTAINERS = [
   Tree,
+  z.json(),
   z.tuple([z.string(), z.int()]),
   z.record(z.string(), z.boolean()),
   z.array(z.int()).min(2).max(3),
@@ -28,10 +29,9 @@ const CONTAINERS = [
 ];
 
 test('drawn inputs are valid, and scalars come from small pools', () => {
-  const chance = chanceOf(1);
   for (const schema of [...SCALARS, ...CONTAINERS]) {
     const json = schema['~standard'].jsonSchema.input({ target: 'draft-2020-12' }) as JsonSchema;
-    const drawn = Array.from({ length: 100 }, () => drawFrom(json, chance));
+    const drawn = fc.sample(arbitraryOf(json), { seed: 1 });
     for (const value of drawn) assert.ok(schema.safeParse(value).success, JSON.stringify([value, json]));
     if (SCALARS.includes(schema as never)) assert.ok(new Set(drawn).size <= 10);
   }

@@ -9,12 +9,11 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import ledger from '../../../examples/ledger/ledger.ts';
-import { Client, writeClusterFile } from '../../../src/index.ts';
+import { Client } from '../../../src/index.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { reservePortBlock } from '../../../src/net/free-ports.ts';
 import { testCluster } from '../../../src/testing.ts';
 import { firstLine } from '../../cli/program.ts';
-import { startRig } from '../../harness/cluster.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
@@ -54,15 +53,17 @@ test('a hold expires unless it is captured, the events tell it, and a delayed ma
 test('the server feeds a browser, repeats a mail that has failed, and stops in good order', {
   timeout: 120_000,
 }, async (context) => {
-  const rig = await startRig(context);
   const mail = createServer().listen(0, '127.0.0.1');
   context.after(() => mail.close().closeAllConnections());
   await once(mail, 'listening');
   const requests = on(mail, 'request');
-  const clusterFile = join(temporaryDirectory(), 'cluster.json');
-  await writeClusterFile(clusterFile, rig.file);
   const port = await reservePortBlock();
-  const given = [clusterFile, `${port}`, '0', `http://127.0.0.1:${(mail.address() as AddressInfo).port}`];
+  const given = [
+    temporaryDirectory(),
+    `${port + 1}`,
+    `http://127.0.0.1:${(mail.address() as AddressInfo).port}`,
+    `127.0.0.1:${port}`,
+  ];
   const server = spawn(process.execPath, [join(ROOT, 'dist/examples/ledger/server.js'), ...given]);
   context.after(() => server.kill('SIGKILL'));
   const url = (await firstLine(server)).replace(/.* /, '');

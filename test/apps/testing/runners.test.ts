@@ -30,12 +30,14 @@ const testFile = (runner: string, head: string): string => `
   test('check', { timeout: 60_000 }, () => checkMachine(machine, { runs: 1 }));`;
 
 const IMPORTED = "import machine from './metronome.ts';";
+const METRONOME = readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8');
+const INLINE = `interface Moved {\n  lines: number;\n}\n${METRONOME.replace('export default', 'const machine: any =')}`;
 
 /** Resolves with what the runner has printed. */
 async function run(files: Record<string, string>, node: string, ...args: string[]): Promise<string> {
   const cwd = writeTree({
     'package.json': '{ "type": "module" }',
-    'metronome.ts': readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8'),
+    'metronome.ts': METRONOME,
     ...files,
   });
   for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
@@ -58,14 +60,15 @@ test('node:test, with the URL of a module in TypeScript', async () => {
 
 /** A Node.js that strips types. */
 const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
-test('node:test, with the imported definition', { skip: missing(NEW_NODE) }, async () => {
-  const files = { 'a.test.ts': testFile('node:test', IMPORTED) };
-  assert.match(await run(files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
+test('node:test, with a definition in the file of the test', { skip: missing(NEW_NODE) }, async () => {
+  const files = { 'a.test.ts': testFile('node:test', INLINE) };
+  // `--watch` sets this variable, and never ends.
+  assert.match(await run(files, 'env', 'WATCH_REPORT_DEPENDENCIES=1', NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of budget(['threads'], ['forks', 'threads']))
-  test(`vitest, with the imported definition, two files at once in ${pool}`, async () => {
-    const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED) };
+  test(`vitest, with an imported and an inline definition, two files at once in ${pool}`, async () => {
+    const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', INLINE) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
     assert.match(await run(files, process.execPath, ...args), /Tests +4 passed/);
   });

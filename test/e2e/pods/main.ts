@@ -1,17 +1,18 @@
 /**
  * `npm run e2e -- pods [ROUNDS] [SEED]`, as root and with `helm`: the command lines of the Helm chart, in namespaces. In each
- * round all pods are killed while a client writes, some volumes are wiped, and the pods start in random order.
+ * round all pods are killed while a client writes, some volumes are wiped, and the pods start in random order. With
+ * `--compose`: those of the compose file, whose containers are whole nodes.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+import { parseArgs, promisify } from 'node:util';
 import { readAccess } from '../../../src/cli/options/shared.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { askEach, scribesAmong } from '../../../src/net/rpc/status-queries.ts';
@@ -24,6 +25,7 @@ import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 
 const MAIN = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
 const CHART = fileURLToPath(new URL('../../../../packaging/helm/scriptorium', import.meta.url));
+const COMPOSE = new URL('../../../../packaging/docker/compose.yaml', import.meta.url);
 
 const sh = (script: string): void => void execFileSync('sh', ['-ec', script], { stdio: 'inherit' });
 
@@ -47,6 +49,17 @@ function render(file: string): Template {
     mounts: new Map(mounts.map(([, name, path]) => [name!, path!])),
     adminPort: Number(field(/name: admin, containerPort: (\d+)/)),
   };
+}
+
+function composed(): Template {
+  const text = readFileSync(COMPOSE, 'utf8');
+  const args = /command:\n((?: +- .*\n)+)/
+    .exec(text)![1]!
+    .replaceAll(' - ', '')
+    .trim()
+    .split(/[\s=]+/);
+  const mounts = new Map(Object.entries({ data: /"node-0:(.*)"/.exec(text)![1]!, secret: '/run/secrets' }));
+  return { args, count: 3, mounts, adminPort: Number(/:(\d+)\/readyz/.exec(text)![1]) };
 }
 
 /** The switch, the names and the secret that all pods share. */
@@ -146,13 +159,16 @@ class Pod {
 const MAX_DELAY_MILLIS = 500;
 const GIVE_UP_MILLIS = 90_000;
 
-const [rounds = '50', seed = String(Date.now() % 1e6), root] = process.argv.slice(2);
+const { values, positionals } = parseArgs({ allowPositionals: true, options: { compose: { type: 'boolean' } } });
+const [rounds = '50', seed = String(Date.now() % 1e6), root] = positionals;
 if (root === undefined) {
-  assert.equal(spawnSync('helm', ['version']).status, 0, 'helm is needed to render the chart');
+  assert.ok(values.compose || spawnSync('helm', ['version']).status === 0, 'helm is needed to render the chart');
   const scratch = scratchDirectory();
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const program = [process.execPath, fileURLToPath(import.meta.url), rounds, seed, scratch.path];
-  const { status } = spawnSync('unshare', [...namespaces, ...program], { stdio: 'inherit' });
+  const { status } = spawnSync('unshare', [...namespaces, ...program, ...(values.compose ? ['--compose'] : [])], {
+    stdio: 'inherit',
+  });
   scratch.remove();
   process.exit(status ?? 1);
 }
@@ -167,12 +183,14 @@ function below(bound: number): number {
 const network = new PodNetwork(root);
 const secretFile = join(root, 'secret', 'token');
 writeFileSync(secretFile, `${randomBytes(32).toString('hex')}\n`);
-const [scribeTemplate, workerTemplate] = [render('scribes.yaml'), render('workers.yaml')];
+const [scribeTemplate, workerTemplate] = values.compose
+  ? [composed(), null]
+  : [render('scribes.yaml'), render('workers.yaml')];
 const peers = scribeTemplate.args[scribeTemplate.args.indexOf('--peers') + 1]!.split(',');
 const scribes = peers.map((peer) => new Pod(network, scribeTemplate, peer.split(':')[0]!));
 const workers = Array.from(
-  { length: workerTemplate.count },
-  (_, n) => new Pod(network, workerTemplate, `shop-worker-${n}`),
+  { length: workerTemplate?.count ?? 0 },
+  (_, n) => new Pod(network, workerTemplate!, `shop-worker-${n}`),
 );
 const pods = [...scribes, ...workers];
 const app = join(root, 'app');
@@ -255,7 +273,8 @@ async function checkMembers(): Promise<void> {
 /** Checks all that was acknowledged, and writes until the pods are killed. */
 async function checkAndKill(): Promise<void> {
   await checkMembers();
-  const client = await Client.connect({ workers: workers.map(({ host }) => `${host}:7120`), tls: access?.security });
+  const addresses = values.compose ? peers : workers.map(({ host }) => `${host}:7120`);
+  const client = await Client.connect({ workers: addresses, tls: access?.security });
   const log = new NamedLogs(client, { deadlineMillis: GIVE_UP_MILLIS }).log('orders');
   const found = new Map<number, string>();
   for await (const { index, bytes } of log.read()) found.set(index, Buffer.from(bytes).toString());

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
 import { nameIn } from '../../../src/net/tls/certified-name.ts';
-import { createAuthority, issueCertificate } from '../../../src/net/tls/issue.ts';
+import { createAuthority, deriveAuthority, issueCertificate } from '../../../src/net/tls/issue.ts';
 
 const CLUSTER = 'c'.repeat(32);
 
@@ -36,4 +36,25 @@ test('a certificate without exactly one well-formed name names nobody', async ()
   assert.equal(await named(`x://${CLUSTER}/client/a/b`), null);
   assert.equal(await named(`x://${CLUSTER}/client/a,URI:scriptorium://${CLUSTER}/admin/b`), null);
   assert.equal(nameIn(new X509Certificate(authority.certificate)), null);
+});
+
+/** Made by an earlier version, with another library, from 32 bytes of the value 7. */
+const EARLIER_AUTHORITY = `-----BEGIN CERTIFICATE-----
+MIIBjzCCATSgAwIBAgIRAO3RkQMdOykC/WGkDhsHEacwCgYIKoZIzj0EAwIwJDEi
+MCAGA1UEAxMZU2NyaXB0b3JpdW0gc2hhcmVkIHNlY3JldDAgFw0wMDAxMDEwMDAw
+MDBaGA8yMjAwMDEwMTAwMDAwMFowJDEiMCAGA1UEAxMZU2NyaXB0b3JpdW0gc2hh
+cmVkIHNlY3JldDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABHTWwwtGKLy4e+x3
+DRQNkLMgJ670R85i0G2PQ+mCtdpV6pbovJf4Fb5BrlxlneSF7WDNDzmM6dGcD5cI
+qPcUgYejRTBDMBIGA1UdEwEB/wQIMAYBAf8CAQAwDgYDVR0PAQH/BAQDAgEGMB0G
+A1UdDgQWBBThGZoXyqH5jMTCxz2l17KMCw0ORjAKBggqhkjOPQQDAgNJADBGAiEA
+i6QBWdyaUe6QhQpB0jDJ5sXw7PL+8oQl1htX2/b0IfsCIQD+MsJd4uGvaY3U3ZGR
+AaQyVFuuyrPPPV31y9bW8lp7sA==
+-----END CERTIFICATE-----`;
+
+test('a secret stands for the same authority in every version', async () => {
+  const earlier = new X509Certificate(EARLIER_AUTHORITY);
+  const name = { clusterId: CLUSTER, role: 'worker', id: 'w1' } as const;
+  const issued = await issueCertificate(await deriveAuthority(Buffer.alloc(32, 7)), { name, hosts: [], days: 1 });
+  const certificate = new X509Certificate(issued.certificate);
+  assert.ok(certificate.checkIssued(earlier) && certificate.verify(earlier.publicKey));
 });

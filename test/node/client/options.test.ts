@@ -11,11 +11,9 @@ import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 
 const [host, nobody, bytes] = ['127.0.0.1', ['127.0.0.1:1'], Buffer.from('bytes')];
 const [port, otherPort] = (await freePorts(2)) as [number, number];
-const cluster = api.createCluster([{ scribeId: 'a', address: `${host}:1` }]);
-const where = { clusterId: cluster.clusterId, scribes: nobody };
+const where = { clusterId: 'c'.repeat(32), scribes: nobody };
 const workerOptions = { ...where, workerId: 'w1', host, port, machine: NAMED_LOGS };
 const directory = join(temporaryDirectory(), 'absent');
-const scribeOptions = { directory, host, port: 0 };
 
 const client = await api.Client.connect({ workers: nobody });
 const worker = await api.WorkerNode.start(workerOptions);
@@ -78,16 +76,6 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
       [{ host: '0.0.0.0' }, /as `tls`.* the option `insecure`/],
     ),
   ],
-  [(it) => api.ScribeNode.start(it), NEEDED],
-  [
-    (it) => api.ScribeNode.start(it),
-    changed(
-      scribeOptions,
-      [{ host: undefined }, /^host: it is missing/],
-      [{ writing: { lingerMillis: 1 } }, /^writing\.lingerMillis: unknown/],
-      [{ identity: { scribeId: 1 } }, /^identity\.scribeId: /],
-    ),
-  ],
   ...[client, worker].flatMap((service): typeof CALLS => [
     [(it) => service.propose(bytes, it), PROPOSE],
     [(it) => service.proposeBatch([bytes], it), PROPOSE],
@@ -100,10 +88,6 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => worker.limitBatches(it), NEEDED],
   [(it) => worker.setScribeAddresses(it), missing('scribes')],
   [(it) => api.committedCommands(it).next(), [...NEEDED, [{ ...where, since: 'today' }, /^since: /]]],
-  [(it) => api.createCluster(it), missing('scribes')],
-  [(it) => api.writeClusterFile(directory, it), missing('file')],
-  [(it) => api.formatScribe(it, 'a', directory), missing('file')],
-  [(it) => api.formatScribe(cluster, 'a', directory, it), ALWAYS],
   [(it) => DurableLog.open(it), [...NEEDED, [{ directory, create: 'yes' }, /^create: /]]],
   [(it) => log.sublog(it), missing('number')],
   [(it) => inspectDirectory(it), missing('directory')],

@@ -8,6 +8,7 @@ import { after, before, describe, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { splitAddress } from '../../../src/net/address.ts';
 import { descriptorLimit, MIN_CONNECTIONS, reserveDescriptors } from '../../../src/net/descriptor-budget.ts';
+import { gauge } from '../../../src/net/status/services.ts';
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { type AdminServer, startAdminServer } from '../../../src/ops/admin/admin-server.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
@@ -21,7 +22,7 @@ describe('the admin server', () => {
     advertised: 'Worker1:7120',
     whyNotReady: () => (ready ? null : 'nobody leads'),
     status: () => ({ term: 3 }),
-    metrics: () => 'a 1\n',
+    metrics: () => [gauge('a', 'Help.', 1)],
     cluster: () => Promise.reject(new Error('no server answers')),
   };
   const get = (path: string, method = 'GET'): Promise<Response> => fetch(`http://${server.address}${path}`, { method });
@@ -58,7 +59,7 @@ describe('the admin server', () => {
   test('tells metrics as the text that Prometheus reads', async () => {
     const reply = await get('/metrics');
     assert.equal(reply.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8');
-    assert.equal(await reply.text(), 'a 1\n');
+    assert.match(await reply.text(), /^a 1$/m);
   });
 
   test('has a dashboard that may load nothing from elsewhere, and lives on when its figures fail', async () => {
@@ -85,11 +86,13 @@ describe('the admin server', () => {
   test('N12: callers that never read their answers keep nobody out', async (context) => {
     const large = 'x'.repeat(16 * 1024 * 1024);
     reserveDescriptors(descriptorLimit());
-    const small = await startAdminServer({ ...options, metrics: () => large }).finally(() => reserveDescriptors(null));
+    const small = await startAdminServer({ ...options, status: () => ({ large }) }).finally(() =>
+      reserveDescriptors(null),
+    );
     for (let count = 0; count < MIN_CONNECTIONS; count++) {
       const idle = connect(splitAddress(small.address)).on('error', () => {});
       context.after(() => idle.destroy());
-      idle.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n');
+      idle.write('GET /status HTTP/1.1\r\nHost: localhost\r\n\r\n');
       await once(idle, 'readable');
     }
     context.after(() => small.close());

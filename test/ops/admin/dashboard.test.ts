@@ -50,7 +50,7 @@ test(
       port: 0,
       whyNotReady: () => null,
       status: () => ({}),
-      metrics: () => '',
+      metrics: () => [],
       cluster: async () => FIGURES,
     });
     context.after(() => server.close());

@@ -15,7 +15,7 @@ export function parseExposition(text: string) {
   return text.split(/^(?=# HELP )/m).map((part) => {
     const [head = '', name = '', help = '', type = ''] = /^# HELP (\w+) (\S.*\.)\n# TYPE \1 (\w+)\n/.exec(part) ?? [];
     assert.ok(head !== '', part);
-    const samples = part.slice(head.length).split('\n').slice(0, -1).map(parseSample);
+    const samples = part.slice(head.length).split('\n').filter(Boolean).map(parseSample);
     const series = samples.map((sample) => `${sample.name} ${JSON.stringify(sample.labels)}`);
     assert.equal(new Set(series).size, series.length, `a series twice in ${name}`);
     return { name, type, help, samples };

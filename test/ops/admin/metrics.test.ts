@@ -13,8 +13,8 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { gauge } from '../../../src/net/status/services.ts';
 import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
-import { expositionOf } from '../../../src/ops/admin/exposition.ts';
-import { scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
+import { expositionOf, histogram, merged } from '../../../src/ops/admin/exposition.ts';
+import { processMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
 import { archiveMetrics } from '../../../src/ops/archive/service/status.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
 import { missing } from '../../../src/tools/cluster/command.ts';
@@ -28,8 +28,8 @@ import { parseExposition } from './exposition-parser.ts';
 const DOCS = join(ROOT, 'docs', 'operating');
 const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...path), 'utf8');
 
-/** What a worker prints, and what a scribe does. */
-function printed(): readonly string[] {
+/** What a node with both roles prints. */
+function print(): Promise<string> {
   const record = new WorkerMetrics(new ManualClock());
   for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
   record.proposals.applied = 3;
@@ -56,11 +56,13 @@ function printed(): readonly string[] {
     ],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
-  return [worker, scribe];
+  return expositionOf(merged(processMetrics(), worker, scribe));
 }
 
+const printed = await print();
+
 describe('the metrics', () => {
-  const families = printed().flatMap((text) => parseExposition(text));
+  const families = parseExposition(printed);
   const valuesOf = (name: string): readonly number[] =>
     families.flatMap(({ samples }) => samples.filter((sample) => sample.name === name).map(({ value }) => value));
 
@@ -92,7 +94,7 @@ describe('the metrics', () => {
       const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
       assert.equal(status, 0, `${stdout}${stderr}`);
     };
-    for (const text of printed()) check(['metrics'], text);
+    check(['metrics'], printed);
     check(['rules', join(DOCS, 'monitoring', 'alerts.yml')]);
   });
 
@@ -106,11 +108,11 @@ describe('the metrics', () => {
   });
 });
 
-test('a histogram has its durations in the right buckets, and labels may hold anything', () => {
+test('a histogram has its durations in the right buckets, and labels may hold anything', async () => {
   const value = new Durations();
   for (const micros of [3, 100, 900, 10 ** 9]) value.record(micros);
   const samples = [{ labels: { of: 'a"\\\nb' }, value }];
-  const [family] = parseExposition(expositionOf([{ name: 'a_seconds', type: 'histogram', help: 'Help.', samples }]));
+  const [family] = parseExposition(await expositionOf([histogram('a_seconds', 'Help.', samples)]));
   const buckets = Array.from({ length: 19 }, (_, power) => [
     `${(64 * 2 ** power) / 1e6}`,
     power < 1 ? 1 : power < 4 ? 2 : 3,
@@ -122,7 +124,7 @@ test('a histogram has its durations in the right buckets, and labels may hold an
   assert.equal(family?.samples[0]?.labels.of, String.raw`a\"\\\nb`);
 });
 
-test('a metric with a repeated name does not spoil the others', () => {
-  const text = expositionOf([gauge('a', 'Two\nlines.', 1), gauge('a', 'Help.', 2)]);
+test('a metric with a repeated name does not spoil the others', async () => {
+  const text = await expositionOf([gauge('a', 'Two\nlines.', 1), gauge('a', 'Help.', 2)]);
   assert.equal(text, '# HELP a Two\\nlines.\n# TYPE a gauge\na 1\n');
 });

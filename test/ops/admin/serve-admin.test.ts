@@ -20,6 +20,7 @@ test('an embedded worker has metrics and probes, and shows them to strangers onl
   const samples = parseExposition(await (await get('/metrics')).text()).flatMap((family) => family.samples);
   assert.ok(samples.some(({ name }) => name.startsWith('scriptorium_worker_')));
   await assert.rejects(serveAdmin(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
+  await assert.rejects(serveAdmin({} as never, { host, port: 0 }), { code: 'BAD_OPTION', message: /node\.admin/ });
 });
 
 const mail = (): Service => ({

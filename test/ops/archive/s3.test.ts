@@ -49,6 +49,51 @@ test('the endpoint is the one that the tools of AWS take, and the bucket is in t
   );
 });
 
+test('requests are signed with the credentials of an instance, a container or a pod', async (context) => {
+  const credentials = (AccessKeyId: string) => ({
+    AccessKeyId,
+    SecretAccessKey: 's',
+    Token: 't',
+    Expiration: '2100-01-01T00:00:00Z',
+  });
+  const xml = (tag: string, inner: string): string => `<${tag}>${inner}</${tag}>`;
+  const ofPod = Object.entries({ ...credentials('pod'), SessionToken: 't' }).map(([tag, text]) => xml(tag, text));
+  const answers: Record<string, string> = {
+    '/latest/api/token': 'token',
+    '/latest/meta-data/placement/region': 'eu-west-1',
+    '/latest/meta-data/iam/security-credentials/': 'role',
+    '/latest/meta-data/iam/security-credentials/role': JSON.stringify(credentials('instance')),
+    '/container': JSON.stringify(credentials('container')),
+    '/': xml(
+      'AssumeRoleWithWebIdentityResponse',
+      xml('AssumeRoleWithWebIdentityResult', xml('Credentials', ofPod.join(''))),
+    ),
+  };
+  const signers: string[] = [];
+  const server = createServer(({ url = '', headers }, answer) => {
+    if (url.startsWith('/bucket/'))
+      signers.push(`${/Credential=(\w+)/.exec(headers.authorization ?? '')?.[1]} ${headers['x-amz-security-token']}`);
+    answer.writeHead(200, { etag: '"0"' }).end(answers[url]);
+  }).listen(0, '127.0.0.1');
+  context.after(() => server.close());
+  await once(server, 'listening');
+  const at = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const home = temporaryDirectory();
+  writeFileSync(join(home, 'token'), 'token');
+  const { env } = process;
+  context.after(() => Object.assign(process, { env }));
+  for (const more of [
+    {},
+    { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${at}/container` },
+    { AWS_WEB_IDENTITY_TOKEN_FILE: join(home, 'token'), AWS_ROLE_ARN: 'arn:aws:iam::1:role/pod' },
+  ]) {
+    process.env = { HOME: home, AWS_ENDPOINT_URL: at, AWS_EC2_METADATA_SERVICE_ENDPOINT: at, ...more };
+    const store = openStore('s3://bucket');
+    await store.put('a', [Buffer.from('b')]).finally(() => store.close());
+  }
+  assert.deepEqual(signers, ['instance t', 'container t', 'pod t']);
+});
+
 async function checkRefusals(): Promise<void> {
   const missing = openStore('s3://no-such-bucket');
   await assert.rejects(missing.get('a/b', ALL), { code: 'STORE_FAILED', message: /NoSuchBucket/ });

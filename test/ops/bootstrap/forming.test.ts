@@ -179,8 +179,11 @@ test('a blank scribe replaces its former self, after calling off a replacement t
 
 test('a scribe finds itself among the peers, or says how to tell it', () => {
   const peers = peersAt(['s-0.s:7101', '10.0.0.1:7101']);
-  assert.equal(ownPeer(peers, undefined, 's-0.s.default').scribeId, 's-0');
-  assert.equal(ownPeer(peers, '10.0.0.1:7101', 's-0').scribeId, '10.0.0.1-7101');
-  assert.throws(() => ownPeer(peers, undefined, 'laptop'), /--advertise/);
-  assert.throws(() => peersAt(['a.x:1', 'a.y:1']), /both be scribe a/);
+  assert.equal(ownPeer(peers, undefined, 's-0.s.default')?.scribeId, 's-0');
+  assert.equal(ownPeer(peers, '10.0.0.1:7101', 's-0')?.scribeId, '10.0.0.1-7101');
+  assert.equal(ownPeer(peers, undefined, 'laptop'), undefined);
+  assert.deepEqual(
+    peersAt(['a.x:1', 'a.y:1', 'b.x:1', 'localhost:1', '[::1]:2']).map(({ scribeId }) => scribeId),
+    ['a.x-1', 'a.y-1', 'b', 'localhost-1', '__1-2'],
+  );
 });

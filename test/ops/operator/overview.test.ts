@@ -123,6 +123,7 @@ describe('the overview', () => {
     const back = event('linked', 3000, { who: 'a' });
     assert.deepEqual(outages([leads, a, b, back]), ['no quorum for 2.0 s']);
     assert.deepEqual(outages([leads, a, back], [900_000]), [], 'a minority was lost');
+    assert.deepEqual(outages([leads, a, { ...b, detail: 'worker' }, back]), [], 'only the worker of a node was lost');
     assert.deepEqual(outages([LED_BY_W1, a, b, back]), [], 'only a learner was cut off');
     assert.deepEqual(outages([leads, a, b, back], [0, 4_800_000, 3000]), ['writes waited 4.8 s']);
     assert.deepEqual(outages([LED_BY_W1, { ...LOST_W1, ageMillis: 63_000 }, leads]), ['no leader for 3.0 s']);

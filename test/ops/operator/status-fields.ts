@@ -50,10 +50,14 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'TimersStatus.firingError': 'failing-job',
 };
 
-/** As `Type.field`. They are read from the report of the public API, so a new field counts as a problem until it is listed above. */
+/** As `Type.field`. They are read from the public declarations, so a new field counts as a problem until it is listed above. */
 export function problemFields(): readonly string[] {
-  const api = readFileSync(join(ROOT, 'docs/reference/api/scriptorium.api.md'), 'utf8');
-  const types = [...api.matchAll(/^export interface (\w+(?:Status|Figures|Progress))\b.*?^\}/gms)];
+  const declarationsOf = (module: string): string => readFileSync(join(ROOT, 'dist/src', `${module}.d.ts`), 'utf8');
+  const types = [...declarationsOf('index').matchAll(/\{([^}]*)\} from '(.*)\.ts'/g)].flatMap(([, names, module]) =>
+    [...declarationsOf(module!).matchAll(/^export interface (\w+(?:Status|Figures|Progress))\b.*?^\}/gms)].filter(
+      ([, type]) => names!.split(/\W+/).includes(type!),
+    ),
+  );
   return types.flatMap(([text, type]) =>
     Array.from(text.matchAll(/^ {4}(?:readonly )?(\w+)\??:/gm), ([, field]) => field!)
       .filter((field) => FIGURES[type!]?.split(/\s+/).includes(field) !== true)

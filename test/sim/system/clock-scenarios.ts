@@ -57,6 +57,7 @@ async function startTimed(world: World, scribes: number) {
   return { cluster, log, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers };
 }
 
+/** One host's clock is weeks off, also with scribes down. Then all step forward, and back. */
 export async function clocks(world: World): Promise<void> {
   const random = world.random.fork();
   const timed = await startTimed(world, random.pick([3, 3, 5]));

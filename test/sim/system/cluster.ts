@@ -1,13 +1,9 @@
 /** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
 import { pathToFileURL } from 'node:url';
-import type {
-  Client,
-  ClusterFile,
-  ScribeNode,
-  ScribeNodeOptions,
-  WorkerNode,
-  WorkerNodeOptions,
-} from '../../../src/index.ts';
+import type { Client, ClusterFile, WorkerNode, WorkerNodeOptions } from '../../../src/index.ts';
+import { PortShare } from '../../../src/net/shared-port.ts';
+import type { ScribeNode } from '../../../src/node/scribe/node.ts';
+import type { ScribeNodeOptions } from '../../../src/node/scribe/options.ts';
 import type { Contacts } from '../../../src/ops/operator/control/members.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
@@ -27,7 +23,7 @@ export interface Server<Node> {
   /** Null until it has started. */
   node: Node | null;
   /** Its own, besides those of all servers. */
-  options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone'>;
+  options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone' | 'share'>;
 }
 
 export type Scribe = Server<ScribeNode>;
@@ -76,7 +72,7 @@ export class Cluster {
 
   newFile(): ClusterFile {
     const members = this.scribes.map((scribe) => ({ scribeId: scribe.name, address: addressOf(scribe) }));
-    return this.operator.load('index.js').createCluster(members);
+    return this.operator.load('ops/operator/files/cluster-file.js').createCluster(members);
   }
 
   directoryOf({ name }: Scribe): string {
@@ -88,7 +84,7 @@ export class Cluster {
   }
 
   async format(): Promise<void> {
-    const { formatScribe } = this.operator.load('index.js');
+    const { formatScribe } = this.operator.load('ops/operator/files/cluster-file.js');
     for (const scribe of this.scribes) await formatScribe(this.file, scribe.name, this.directoryOf(scribe));
   }
 
@@ -101,8 +97,19 @@ export class Cluster {
   startScribe(scribe: Scribe): void {
     const directory = this.directoryOf(scribe);
     this.#start(scribe, (process) =>
-      process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
+      process
+        .load('node/scribe/node.js')
+        .ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
     );
+  }
+
+  /** From their next start on, each worker and a scribe listen on one port, as in a node. */
+  sharePorts(): void {
+    for (const [at, scribe] of this.scribes.entries()) {
+      const sharing = (role: PortShare['role']) => ({ share: new PortShare(role, addressOf(scribe)) });
+      scribe.options = sharing('scribe');
+      this.workers[at] = { ...this.workers[at]!, port: scribe.port, options: sharing('worker') };
+    }
   }
 
   /** It does not run yet. */

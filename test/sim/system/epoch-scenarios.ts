@@ -25,7 +25,7 @@ const request = (handler: Handler, method: string, target: string, headers: Resp
     const [name, query = ''] = target.split('?');
     const respond = (status: number, headers: ResponseHeaders) => resolve({ status, headers });
     void handler.handle({
-      ...{ scheme: 'http', method, path: `/v1/stream/${name}`, query, body: Buffer.from(body), caller: ANYBODY },
+      ...{ via: 'http', method, path: `/v1/stream/${name}`, query, body: Buffer.from(body), caller: ANYBODY },
       ...{ isAborted: false, onAbort: null, onDrain: null, respond, begin: respond, write: () => false, end() {} },
       ...{ needsLength: false, abort() {} },
       header: (wanted) => (wanted === 'content-type' ? 'text/plain' : headers[wanted]),

@@ -4,6 +4,7 @@ import type { Patch } from '../mutants/patched-core.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
+import { NODE_MUTANTS } from './node-mutants.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import { ROLLBACK_MUTANTS } from './rollback-scenario.ts';
@@ -31,6 +32,7 @@ const WRONG_ORIGIN = {
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
+  ...NODE_MUTANTS,
   ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
   ...TIMER_MUTANTS,

@@ -3,7 +3,7 @@ import { pathToFileURL } from 'node:url';
 import { demand } from '../violation.ts';
 import { type Line, POISON, sourceOf } from './ledger.ts';
 import type { SystemMutant } from './mutants.ts';
-import { begin, dropLog, PROGRESS, replaceScribe, snapshot } from './stage.ts';
+import { begin, disturb, dropLog, PROGRESS, replaceScribe, snapshot } from './stage.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
 
@@ -97,7 +97,30 @@ export async function reusedAddress(world: World): Promise<void> {
   await witness.judge();
 }
 
+/** Clients know only the addresses of the scribes, whose ports the workers share. */
+export async function sharedPorts(world: World): Promise<void> {
+  const stage = await begin(world, {}, 3, (cluster) => cluster.sharePorts());
+  const { cluster, witness } = stage;
+  for (let fault = 0; fault < 3; fault++) await disturb(stage);
+  await witness.demandWrites(5, PROGRESS);
+  const isHealthy = await world.until(120_000, async () => (await cluster.findings()).length === 0);
+  demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
+  demand(await snapshot(stage), PROGRESS, () => `${world.trace.at(-1)}`);
+
+  world.network.part('afar', cluster.workers.find(({ node }) => node?.status().role === 'leader')!.name);
+  const client = await cluster.connect('afar');
+  demand(await world.until(20_000, () => witness.propose(client)), PROGRESS, () => 'nobody relays to the leader');
+  await witness.judge();
+}
+
 export const RESTART_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a worker does not know its leader by the address of its node',
+    scenario: 'sharedPorts',
+    caughtBy: PROGRESS,
+    seed: 1,
+    patches: [{ file: 'node/worker/incarnation.js', find: 'hostAndPort(leader)', replace: 'leader' }],
+  },
   {
     name: 'a state with a skipped command serves until it is rebuilt',
     scenario: 'lateSkip',

@@ -13,6 +13,7 @@ import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
+import { grownNode, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -22,7 +23,7 @@ import {
   restoredReplay,
   uncheckedTail,
 } from './replay-scenarios.ts';
-import { lateSkip, missedSwap, reusedAddress } from './restart-scenarios.ts';
+import { lateSkip, missedSwap, reusedAddress, sharedPorts } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
 import {
   foreignPacks,
@@ -64,6 +65,7 @@ const MEBIBYTE = 1024 * 1024;
 const QUORUM = 2;
 const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEBIBYTE), `pack ${id} `);
 
+/** The power fails at any moment while packs are written, and then they fill the disks. */
 async function packs(world: World): Promise<void> {
   const { cluster, witness, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
@@ -125,6 +127,7 @@ async function packs(world: World): Promise<void> {
   await witness.judge();
 }
 
+/** Crashes, pauses, cut links and power failures, also during snapshots. */
 async function crashes(world: World): Promise<void> {
   const stage = await begin(world);
   while (stage.witness.told.length < 2 * ROUND && world.schedule.now < 60_000) {
@@ -495,6 +498,7 @@ export const SCENARIOS = {
   restoredReplay,
   replayedSwap,
   reusedAddress,
+  sharedPorts,
   clocks,
   loneClock,
   agedSnapshot,
@@ -547,5 +551,7 @@ export const SCENARIOS = {
   coldExport,
   survivorAhead,
   survivorBehind,
+  wipedNode,
+  grownNode,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -28,7 +28,12 @@ export interface Stage extends Scene {
   readonly witness: Witness;
 }
 
-export async function begin(world: World, traits: Partial<Traits> = {}, workers?: number): Promise<Stage> {
+export async function begin(
+  world: World,
+  traits: Partial<Traits> = {},
+  workers?: number,
+  prepare?: (cluster: Cluster) => void,
+): Promise<Stage> {
   const random = world.random.fork();
   const sound = { version: 1, hasDigest: random.chance(0.5), ballastBytes: random.pick([0, 300_000]) };
   const cluster = new Cluster(
@@ -37,6 +42,7 @@ export async function begin(world: World, traits: Partial<Traits> = {}, workers?
     workers ?? random.integer(1, 4),
   );
   world.note(`${cluster.workers.length} workers with ${JSON.stringify(cluster.image)}`);
+  prepare?.(cluster);
   await cluster.format();
   cluster.startAll();
   const witness = new Witness(cluster);

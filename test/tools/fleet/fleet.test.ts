@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
 import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
-import { tarOf } from '../../../src/tools/fleet/release.ts';
+import { OWN_SYSTEM, releasesFor, tarOf } from '../../../src/tools/fleet/release.ts';
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
 import { Ssh } from '../../../src/tools/fleet/ssh.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
@@ -82,6 +82,14 @@ test('tar reads the archive, also with long paths and with files that fill their
   writeFileSync(archive, tarOf(files));
   assert.deepEqual(await runCommand('tar', '-xf', archive, '-C', scratch), { code: 0, stdout: '', stderr: '' });
   for (const { path, content } of files) assert.deepEqual(readFileSync(join(scratch, path)), content);
+});
+
+test('a release has the client for S3, although that is no dependency', async () => {
+  const folder = temporaryDirectory();
+  writeFileSync(join(folder, 'release.tgz'), await releasesFor(folder)(OWN_SYSTEM).compressed());
+  const program = `import('./dist/src/ops/archive/store/s3-sdk.js').then((it) => it.checkSdkFor('s3://bucket'))`;
+  const script = sh`cd ${folder}; tar -xzf release.tgz; ${process.execPath} -e ${program}`;
+  assert.deepEqual(await runCommand('sh', '-ec', script), { code: 0, stdout: '', stderr: '' });
 });
 
 test('systemd accepts the units', { skip: missing('systemd-analyze') }, async () => {

@@ -1,7 +1,8 @@
 /** What a recorder makes of acknowledgements at known times. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { LatencyHistogram } from '../../../src/tools/load/latencies.ts';
+import { build, decodeFromCompressedBase64, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
+import { countsOf, LatencyHistogram } from '../../../src/tools/load/latencies.ts';
 import { type Recorded, Recorder } from '../../../src/tools/load/recorder.ts';
 
 const near = (actual: number, expected: number): void =>
@@ -79,16 +80,22 @@ describe('the recorder', () => {
   });
 });
 
-// Latencies are counted without the library, and must land in the buckets that it would choose.
-
-test('the histogram is the same as if the library had recorded each latency', () => {
-  const [ours, library] = [new LatencyHistogram(), new LatencyHistogram()];
+test("HdrHistogram's library has the same percentiles, and each reads what the other writes", () => {
+  const [ours, library] = [new LatencyHistogram(), build({ highestTrackableValue: 600_000_000 })];
+  assert.equal(decodeFromCompressedBase64(ours.encoded()).totalCount, 0);
   const edges = Array.from({ length: 28 }, (_, bit) => [-1, 0, 1].map((beside) => 2 ** (bit + 1) + beside));
   const between = Array.from({ length: 2000 }, (_, step) => Math.round(1.01 ** step));
-  for (const [at, micros] of [...edges.flat(), ...between, 600_000_000].entries()) {
+  for (const micros of [...edges.flat(), ...between, 600_000_000, ...Array(17_915).fill(77)]) {
     ours.record(micros / 1000);
-    library.histogram.recordValue(micros);
-    if (at % 500 === 0) assert.equal(ours.count, at + 1);
+    library.recordValue(micros);
+    if (library.totalCount % 1000 !== 0) continue;
+    for (const percent of [50, 90, 99, 99.9, 99.99, 100])
+      assert.equal(ours.percentile(percent), library.getValueAtPercentile(percent), `${percent} of ${ours.count}`);
   }
-  assert.equal(ours.encoded(), library.encoded());
+  const theirs = encodeIntoCompressedBase64(library);
+  assert.equal(encodeIntoCompressedBase64(decodeFromCompressedBase64(ours.encoded())), theirs);
+  assert.deepEqual(countsOf(theirs), countsOf(ours.encoded()));
+  assert.deepEqual(countsOf(theirs).at(-1), { micros: library.getValueAtPercentile(100), count: 1 });
+  const coarse = encodeIntoCompressedBase64(build({ numberOfSignificantValueDigits: 2 }));
+  for (const other of ['', theirs.slice(0, 100), coarse]) assert.throws(() => countsOf(other));
 });

@@ -10,7 +10,7 @@ import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { FAULT_NAMES, type FaultName } from '../../../src/tools/stress/faults.ts';
+import { type FaultName, faultsFor } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { runStress } from '../../../src/tools/stress/run.ts';
 import { operate, succeed } from '../../cli/program.ts';
@@ -64,8 +64,8 @@ test('streams and consumer groups, while all servers are killed and the archive 
 
 /** Each fault that is named comes at least once. */
 const FAULTS_BY_WORKLOAD = {
-  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'], FAULT_NAMES),
-  'streams,groups,typed': budget(['power-loss'], FAULT_NAMES),
+  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'], faultsFor(false)),
+  'streams,groups,typed': budget(['power-loss'], faultsFor(false)),
 };
 
 for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
@@ -79,7 +79,23 @@ for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
     for (const fault of faults) assert.ok(stdout.includes(`${fault}: `), stdout);
   });
 
-const FAULTS_WITH_TLS: readonly FaultName[] = budget(['full-disk'], FAULT_NAMES);
+for (const workloads of budget(['store'], Object.keys(FAULTS_BY_WORKLOAD)))
+  test(`${workloads} on embedded nodes: valid`, { skip: noLazyDisk() ?? false }, async () => {
+    const faults = budget(['wipe', 'blocked-loop'], faultsFor(true));
+    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
+    const stdout = await succeed('stress', '--embedded', '--seconds', String(budget(1, SOAK_MINUTES * 60)), ...args);
+    assert.match(stdout, /^calls answered through the applications +[1-9]/m);
+  });
+
+test('a fault that does not fit the kind of cluster is refused by name', async () => {
+  assert.match(
+    (await scriptorium('stress', '--embedded', '--faults', 'kill,copy')).stderr,
+    /BAD_OPTION: --faults copy: /,
+  );
+  assert.match((await scriptorium('stress', '--faults', 'restart')).stderr, /--faults restart: it needs --embedded/);
+});
+
+const FAULTS_WITH_TLS: readonly FaultName[] = budget(['full-disk'], faultsFor(false));
 
 test(`with TLS under ${FAULTS_WITH_TLS.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };

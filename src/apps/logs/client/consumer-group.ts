@@ -6,6 +6,7 @@ import {
   type CallOptions,
   checkArgument,
   isScriptoriumError,
+  type LogService,
   optionsCheck,
   rules,
   ScriptoriumError,
@@ -35,6 +36,7 @@ import {
 import { NAME } from '../format/names.ts';
 import type { Decoder } from './decoder.ts';
 import { readLetters, readLocated } from './group-records.ts';
+import { beginLoop } from './loop.ts';
 import { ACK_MILLIS, Message, type SendSettlement } from './message.ts';
 import { Reservation, retry, type Taken } from './reservation.ts';
 import { groupGone, type Sender } from './sender.ts';
@@ -102,6 +104,7 @@ export interface Retried {
 }
 
 interface GroupAccess {
+  readonly service: LogService;
   readonly suspects: Semaphore;
   readonly sender: Sender;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
@@ -125,6 +128,7 @@ const checkGroupOptions = optionsCheck<GroupOptions>({
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */
 export class ConsumerGroup<Value = Uint8Array> {
+  /** The group's name within its log. */
   readonly name: string;
   readonly #log: string;
   readonly #options: GroupOptions;
@@ -168,6 +172,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   async work(handler: (message: Message<Value>) => unknown, options: WorkOptions<Value> = {}): Promise<void> {
     checkArgument('handler', handler, rules.FUNCTION);
     const source = {
+      service: this.#access.service,
       description: `group ${this.name} of ${this.#log}`,
       suspects: this.#access.suspects,
       take: (max: number, signal: AbortSignal) => this.#takeWithRetries({ max, signal }),
@@ -185,6 +190,11 @@ export class ConsumerGroup<Value = Uint8Array> {
    */
   async receive(options: ReceiveOptions = {}): Promise<Message<Value>[]> {
     checkReceiveOptions(options);
+    const { signal, end } = beginLoop(this.#access.service, options.signal);
+    return await this.#receive({ ...options, signal }).finally(end);
+  }
+
+  async #receive(options: ReceiveOptions): Promise<Message<Value>[]> {
     const end = systemClock.now() + (options.waitMillis ?? 0);
     for (;;) {
       const taken = await this.#take(options, end);
@@ -208,17 +218,18 @@ export class ConsumerGroup<Value = Uint8Array> {
   async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
     let taken: Taken<Value>[] = [];
+    const { signal, end } = beginLoop(this.#access.service, options.signal);
     try {
-      while (options.signal?.aborted !== true) {
+      while (!signal.aborted) {
         const next = taken.shift();
-        if (next === undefined) taken = await this.#takeWithRetries(options);
-        else if (await next.reservation.deliverUnless(options.signal, false)) yield next.message;
+        if (next === undefined) taken = await this.#takeWithRetries({ ...options, signal });
+        else if (await next.reservation.deliverUnless(signal, false)) yield next.message;
       }
     } catch (error) {
       const code = isScriptoriumError(error) ? error.code : null;
-      if (code !== 'LOG_CLOSED' && !(code === 'CLOSED' && options.signal?.aborted)) throw error;
+      if (code !== 'LOG_CLOSED' && !(code === 'CLOSED' && signal.aborted)) throw error;
     } finally {
-      await cancelAll(taken);
+      await cancelAll(taken).finally(end);
     }
   }
 

@@ -1,5 +1,5 @@
 /** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
-import { type LogService, onAbort } from '../../../service.ts';
+import type { LogService } from '../../../service.ts';
 import {
   CHANGES,
   CHANGES_QUERY,
@@ -10,6 +10,7 @@ import {
   type Page,
 } from '../format/queries.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
+import { beginLoop } from './loop.ts';
 import { type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
@@ -33,14 +34,14 @@ export function pollsOfLogs(service: LogService, deadlineMillis: number | undefi
 export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
   readPage((query) => reads.ask(query, signal), position.query());
 
-/** Yields the records of the pages until `signal` is aborted. `pages` gets a signal of its own, which ends with this. */
+/** Yields the records of the pages until `signal` is aborted or the service stops. `pages` gets a signal of its own, which ends with this. */
 export async function* recordsUntil<Item>(
+  service: LogService,
   signal: AbortSignal | undefined,
   pages: (signal: AbortSignal) => AsyncIterable<readonly Item[]>,
 ): AsyncGenerator<Item, void> {
   if (signal?.aborted === true) return;
-  const own = new AbortController();
-  const cancel = onAbort(signal, () => own.abort());
+  const own = beginLoop(service, signal);
   try {
     for await (const records of pages(own.signal))
       for (const record of records) {
@@ -50,8 +51,7 @@ export async function* recordsUntil<Item>(
   } catch (error) {
     if (!own.signal.aborted) throw error;
   } finally {
-    cancel();
-    own.abort();
+    own.end();
   }
 }
 

@@ -4,6 +4,7 @@
  * request each, which is fastest, and all others share one request for what has changed, after which they read again in turn.
  */
 import { type ErrorCode, idleClock, isScriptoriumError, type LogService, onAbort, pause } from '../../../service.ts';
+import { beginLoop } from './loop.ts';
 
 /** After this, a reader asks again, and so learns if its worker is cut off from the others. */
 export const WAIT_MILLIS = 5000;
@@ -131,17 +132,22 @@ export class LongPolls {
 
   async #hearOfChanges(): Promise<void> {
     this.#isWatching = true;
+    const loop = beginLoop(this.#service);
     try {
       while (this.#watchers.size > 0) {
-        const answer = await this.#attempt(this.#changes.query(), WAIT_MILLIS, undefined);
+        const answer = await this.#attempt(this.#changes.query(), WAIT_MILLIS, loop.signal);
         if (answer === null) continue;
         for (const key of this.#changes.changedKeys(answer) ?? this.#watchers.keys())
           for (const watcher of this.#watchers.get(key) ?? []) watcher.resolve();
       }
     } catch (error) {
-      for (const watchers of this.#watchers.values()) for (const watcher of watchers) watcher.reject(error);
+      for (const watchers of this.#watchers.values())
+        for (const watcher of watchers)
+          if (loop.signal.aborted) watcher.resolve();
+          else watcher.reject(error);
     } finally {
       this.#isWatching = false;
+      loop.end();
     }
   }
 
@@ -154,13 +160,13 @@ export class LongPolls {
   }
 
   /** Null, after a short pause, if nobody answers at the moment. */
-  async #attempt(query: Uint8Array, waitMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array | null> {
+  async #attempt(query: Uint8Array, waitMillis: number, signal: AbortSignal): Promise<Uint8Array | null> {
     const deadlineMillis = Math.min(waitMillis + this.#deadlineMillis, DEADLINE_MILLIS.max);
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     try {
-      return await this.#service.read(query, { deadlineMillis, ...(signal && { signal }) });
+      return await this.#service.read(query, { deadlineMillis, signal });
     } catch (error) {
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
       if (!isScriptoriumError(error) || !(error.retriable || DEADLINES.includes(error.code))) throw error;
       await pause(RETRY_MILLIS);
       return null;

@@ -26,6 +26,7 @@ const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: DELAY_MI
  */
 export class Message<Value = Uint8Array> implements LogRecord {
   readonly logId: number;
+  /** The record's index in its log, which is the same at each delivery. */
   readonly index: number;
   readonly timestampMillis: number;
   readonly bytes: Uint8Array;

@@ -4,6 +4,7 @@ import { types } from 'node:util';
 import {
   type CallOptions,
   checkArgument,
+  type LogService,
   optionsCheck,
   rules,
   ScriptoriumError,
@@ -92,6 +93,7 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'sin
 
 /** The way to the cluster that all logs of one client share. */
 export interface Access {
+  readonly service: LogService;
   readonly sender: Sender;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
@@ -128,6 +130,7 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
 export class NamedLog<Value = Uint8Array> {
+  /** Up to 200 ASCII characters, without spaces. */
   readonly name: string;
   readonly #access: Access;
   readonly #decode: Decoder<Value>;
@@ -297,7 +300,7 @@ export class NamedLog<Value = Uint8Array> {
   async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkFollowOptions(options);
     const position = positionIn(this.name, options);
-    const records = recordsUntil(options.signal, (signal) =>
+    const records = recordsUntil(this.#access.service, options.signal, (signal) =>
       pagesOfLog(this.#access.follows, this.#access.pages, position, signal),
     );
     for await (const record of records) yield withValue(record, this.#decode);

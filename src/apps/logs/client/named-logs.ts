@@ -50,6 +50,7 @@ export class NamedLogs {
     checkOptions(options);
     const read: Access['read'] = (query, own) => service.read(query, Object.assign({}, options, own));
     this.#access = {
+      service,
       sender: new Sender(service, options),
       follows: pollsOfLogs(service, options.deadlineMillis),
       suspects: new Semaphore(1),
@@ -94,7 +95,7 @@ export class NamedLogs {
   async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
     checkPrefixFollowOptions(options);
     const follower = new PrefixFollower(this.#access.follows, options);
-    yield* recordsUntil(options.signal, (signal) => follower.pages(signal));
+    yield* recordsUntil(this.#access.service, options.signal, (signal) => follower.pages(signal));
   }
 
   /**

@@ -2,6 +2,7 @@
 import { inspect } from 'node:util';
 import {
   isScriptoriumError,
+  type LogService,
   onAbort,
   optionsCheck,
   rules,
@@ -38,6 +39,7 @@ export interface WorkOptions<Value = Uint8Array> {
 
 /** What the loop needs of a group. */
 interface Source<Value> {
+  readonly service: LogService;
   readonly description: string;
   /** Lets one suspect run at a time in all groups of a client, since a crash takes them all. */
   readonly suspects: Semaphore;
@@ -78,6 +80,7 @@ export class WorkLoop<Value> {
     const { concurrency = 1, signal } = this.#options;
     if (signal?.aborted === true) return;
     const forget = onAbort(signal, () => this.#stopping.abort());
+    const release = this.#source.service.onStop?.(() => this.#stopping.abort());
     try {
       while (!this.#stopping.signal.aborted) {
         for (const taken of await this.#source.take(concurrency - this.#running, this.#stopping.signal))
@@ -90,6 +93,7 @@ export class WorkLoop<Value> {
     }
     await this.#untilFewerThan(1);
     forget();
+    release?.();
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 

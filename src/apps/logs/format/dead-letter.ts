@@ -7,11 +7,15 @@ import { isJson } from './json.ts';
 
 /** A record that a consumer group has given up. */
 export interface DeadLetter {
+  /** The name of the log that the record came from. */
   readonly log: string;
+  /** The group that gave it up. */
   readonly group: string;
   /** Index of the record in `log`. */
   readonly index: number;
+  /** How often it was delivered. */
   readonly deliveries: number;
+  /** The original record. */
   readonly bytes: Uint8Array;
 }
 

@@ -11,6 +11,7 @@ const { custom, list, struct, u32, u64 } = codec;
 export interface RecordPlace {
   /** Differs for a record that gets the same index after its log was deleted, or after a restore has lost this one. */
   readonly logId: number;
+  /** The record's position in that log. */
   readonly index: number;
 }
 

@@ -63,7 +63,9 @@ export const MAX_OPERATIONS = 4096;
 
 /** A number that a log keeps under a name, usually how far a reader has come. Position 0 removes it. */
 export interface Cursor {
+  /** Unique within its log. */
   readonly name: string;
+  /** Usually the index of the last record that was handled. */
   readonly position: number;
 }
 

@@ -72,7 +72,9 @@ export interface LogStatus {
   readonly fence: number;
   /** Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds. */
   readonly bytes: number;
+  /** The age and size beyond which old records are dropped. */
   readonly retention: Retention;
+  /** The position of each cursor, by its name. */
   readonly cursors: ReadonlyMap<string, number>;
 }
 

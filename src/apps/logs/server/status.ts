@@ -18,9 +18,11 @@ import type { GroupStatus } from '../format/groups.ts';
 
 /** One named log in a `LogsStatus`. */
 export interface LogFigures {
+  /** The log's name. */
   readonly name: string;
-  /** Records that it holds now, and their bytes with 12 of header for each. */
+  /** Records that it holds now. */
   readonly records: number;
+  /** The size of its records, with 12 bytes of header for each. */
   readonly bytes: number;
   /** Appended in about the last second. 0 also if the log was not measured a second ago. */
   readonly recordsPerSecond: number;
@@ -28,12 +30,15 @@ export interface LogFigures {
 
 /** One consumer group in a `LogsStatus`. */
 export interface GroupFigures extends GroupStatus {
+  /** The name of the log that the group reads. */
   readonly log: string;
+  /** The group's name within that log. */
   readonly name: string;
 }
 
 /** A summary of the named logs. It is about a second old; `bytes` and `largest` one more for each 5,000 logs. */
 export interface LogsStatus {
+  /** How many logs there are. */
   readonly count: number;
   /** Of the records of all logs, in memory or on disks. */
   readonly bytes: number;
@@ -49,8 +54,9 @@ export interface LogsStatus {
   readonly packingError?: string;
   /** Set while a restore holds expiry and timers. It is never out of date. */
   readonly isHeld?: boolean;
-  /** Up to ten logs each, the largest or busiest first. Among very many busy logs, `busiest` comes from a sample. */
+  /** Up to ten logs, the largest first. */
   readonly largest: readonly LogFigures[];
+  /** Up to ten logs, the busiest first. Among very many busy logs, they come from a sample. */
   readonly busiest: readonly LogFigures[];
   /** If there are consumer groups: up to 20 of them, first those that trimming has stopped, then by lag. */
   readonly groups?: { readonly count: number; readonly lagging: readonly GroupFigures[] } | undefined;

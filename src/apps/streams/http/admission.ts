@@ -73,7 +73,7 @@ export function admit(head: RequestHead, rules: Rules): Admitted | Refusal {
 }
 
 /** The libraries differ in what they let through. */
-function checkForm({ path, query, headers }: RequestHead, limits: HttpLimits): Refusal | null {
+export function checkForm({ path, query, headers }: RequestHead, limits: HttpLimits): Refusal | null {
   const length = headers.get('content-length');
   const coding = headers.get('transfer-encoding');
   if (length !== undefined && (coding !== undefined || !/^\d+$/.test(length))) return BAD_FRAMING;

@@ -8,7 +8,7 @@ import type { TokenEntry } from './token-file.ts';
 
 /** What the calls of one port share. */
 export interface CallHost {
-  readonly scheme: Exchange['scheme'];
+  readonly via: Exchange['via'];
   readonly limits: HttpLimits;
   readonly handler: Handler;
   readonly isStopping: boolean;
@@ -21,6 +21,8 @@ export interface CallHost {
 
 /** Such a body is taken also when large ones have used up the buffer. The limit on connections bounds their sum. */
 const SMALL_BODY_BYTES = 4096;
+/** Their bodies mean nothing and are dropped, or callers who may not write could use up the buffer of those who may. */
+const READS = ['GET', 'HEAD', 'OPTIONS'];
 const EMPTY: Buffer = Buffer.alloc(0);
 const FULL = busy('too many bodies are on their way');
 const TOO_SLOW = new Refusal(408, 'not executed: the body came too slowly', { isFatal: true });
@@ -65,8 +67,8 @@ export class Call implements Exchange, RequestEvents {
     if (verdict instanceof Refusal) this.#refuse(verdict);
   }
 
-  get scheme(): Exchange['scheme'] {
-    return this.#host.scheme;
+  get via(): Exchange['via'] {
+    return this.#host.via;
   }
 
   get needsLength(): boolean {
@@ -79,6 +81,7 @@ export class Call implements Exchange, RequestEvents {
 
   received(chunk: Uint8Array): void {
     if (this.#state !== 'receiving' || this.#refusal !== null || chunk.length === 0) return;
+    if (READS.includes(this.method)) return;
     const bytes = this.#receivedBytes + chunk.length;
     if (bytes > this.body.length && !this.#grow(bytes)) return;
     this.body.set(chunk, this.#receivedBytes);

@@ -9,7 +9,8 @@ export type ResponseHeaders = Readonly<Record<string, string>>;
  * aborted, these calls do nothing.
  */
 export interface Exchange {
-  readonly scheme: 'http' | 'https';
+  /** The scheme of the port. `mount`: an application's server has passed it on, so its URL is unknown, and it may be public. */
+  readonly via: 'http' | 'https' | 'mount';
   /** In upper case. */
   readonly method: string;
   /** As it was sent: it begins with a slash, and is still percent-encoded. */

@@ -3,78 +3,15 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
 import { addressOf, allClosed, LOOPBACK_ONLY, openPort } from '../../../hosting.ts';
-import type { ResponseHeaders } from './exchange.ts';
 import type { Followed } from './followed.ts';
-import {
-  addHeader,
-  type HttpListener,
-  type ListenerOptions,
-  type RequestEvents,
-  type RequestHead,
-  type Responder,
-} from './listener.ts';
-
-/** Node reads on while earlier requests of a connection are unanswered. */
-const MAX_PIPELINED = 16;
+import type { HttpListener, ListenerOptions, RequestEvents } from './listener.ts';
+import { headOf, MAX_PIPELINED, NodeResponder } from './node-request.ts';
 
 interface Connection {
   /** The TCP connection, which the limiter knows. */
   readonly below: Socket;
   readonly requests: Set<RequestEvents>;
   idleTicks: number;
-}
-
-class NodeResponder implements Responder {
-  readonly needsLength: boolean;
-  events!: RequestEvents;
-  readonly #response: ServerResponse;
-  /** The response to a pipelined request has no socket until its turn has come. */
-  readonly #socket: Socket;
-
-  constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {
-    this.needsLength = httpVersion !== '1.1';
-    this.#socket = socket;
-    this.#response = response;
-  }
-
-  respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
-    const response = this.#response;
-    if (isLast) response.shouldKeepAlive = false;
-    if (body === null) response.writeHead(status, headers).end();
-    else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
-  }
-
-  begin(status: number, headers: ResponseHeaders, length: number | undefined): void {
-    if (length !== undefined) this.#response.setHeader('content-length', length);
-    this.#response.on('drain', () => this.events.drained());
-    this.#response.writeHead(status, headers).flushHeaders();
-  }
-
-  write(chunk: Uint8Array | string): boolean {
-    return this.#response.write(chunk);
-  }
-
-  end(): void {
-    this.#response.end();
-  }
-
-  destroy(): void {
-    this.#socket.destroy();
-  }
-}
-
-function headOf({ method = '', url = '', httpVersion, rawHeaders }: IncomingMessage): RequestHead {
-  const headers = new Map<string, string>();
-  for (let at = 0; at < rawHeaders.length; at += 2)
-    addHeader(headers, rawHeaders[at]!.toLowerCase(), rawHeaders[at + 1]!);
-  const mark = url.indexOf('?');
-  return {
-    isHttp10: httpVersion === '1.0',
-    method,
-    path: mark < 0 ? url : url.slice(0, mark),
-    query: mark < 0 ? '' : url.slice(mark + 1),
-    headers,
-  };
 }
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);

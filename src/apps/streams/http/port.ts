@@ -1,4 +1,4 @@
-/** An HTTP port for a handler: chooses the library, admits requests, drops slow clients, and stops in order. */
+/** An HTTP port for a handler: chooses the library, admits requests, and stops in order. */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -13,8 +13,6 @@ import {
   type TransportChoice,
 } from '../../../hosting.ts';
 import {
-  counter,
-  FULL_PORT,
   gauge,
   ScriptoriumError,
   type ServiceMetric,
@@ -23,12 +21,12 @@ import {
   type Troubles,
   UNUSABLE_FILE,
 } from '../../../service.ts';
-import { admit, busy, Refusal, type Rules } from './admission.ts';
-import { Call, type CallHost } from './call.ts';
+import { admit, type Rules } from './admission.ts';
+import { Calls, type CallsStatus, callMetrics } from './calls.ts';
 import type { Handler } from './exchange.ts';
 import { type Followed, follow, type Reporting } from './followed.ts';
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts';
-import type { HttpListener, ListenerOptions, RequestHead, Responder } from './listener.ts';
+import type { HttpListener, ListenerOptions } from './listener.ts';
 import { listenWithNode } from './node-http.ts';
 import { readTokenFile, Tokens } from './token-file.ts';
 import { listenWithUws } from './uws-http.ts';
@@ -41,13 +39,6 @@ export interface HttpPortOptions extends ProtectionOptions {
   readonly limits?: Partial<HttpLimits>;
 }
 
-export const FAILED_REQUEST: TroubleKind = {
-  code: 'failed-request',
-  severity: 'warning',
-  costs: 'its client has got the status 500, or lost its stream',
-  remedy: 'report it as a bug, with the error',
-};
-
 export const ENDING_HTTP_CERTIFICATE: TroubleKind = {
   code: 'ending-http-certificate',
   severity: 'warning',
@@ -57,32 +48,17 @@ export const ENDING_HTTP_CERTIFICATE: TroubleKind = {
 
 /** Issuers renew a certificate long before only this share of its validity is left. */
 const ENDING_SHARE = 1 / 10;
-/** For how long `check` shows what has happened to a request. */
-const SHOWN_MILLIS = 60_000;
 
-const TOO_MANY_READERS = busy('too many readers wait here');
-
-const isLive = ({ method, query }: RequestHead): boolean => method === 'GET' && new URLSearchParams(query).has('live');
-
-export class HttpPort implements CallHost {
-  readonly scheme: 'http' | 'https';
+export class HttpPort {
   readonly limits: HttpLimits;
-  readonly handler: Handler;
-  isStopping = false;
-  bufferedBytes = 0;
   readonly #troubles: Troubles;
   readonly #ending: AbortController;
   readonly #host: string;
   readonly #protection: Protection;
   readonly #rules: Rules;
-  /** The oldest first. */
-  readonly #calls = new Set<Call>();
-  readonly #waiting = new Set<Call>();
-  readonly #responses: Record<number, number> = {};
-  #dropped = 0;
+  readonly #calls: Calls;
   #listener!: HttpListener;
   #ticker: NodeJS.Timeout | undefined;
-  #onIdle: (() => void) | null = null;
   #closed: Promise<void> | null = null;
 
   private constructor(
@@ -93,8 +69,7 @@ export class HttpPort implements CallHost {
   ) {
     const wanted = { ...HTTP_LIMITS, ...limits };
     this.limits = { ...wanted, connections: descriptorBudget('protocol', wanted.connections) };
-    this.scheme = protection.certificate === null ? 'http' : 'https';
-    this.handler = handler;
+    this.#calls = new Calls(protection.certificate === null ? 'http' : 'https', this.limits, handler, troubles);
     this.#troubles = troubles;
     this.#ending = ending;
     this.#host = host;
@@ -130,7 +105,7 @@ export class HttpPort implements CallHost {
       host,
       port,
       limits: this.limits,
-      requested: (head, responder) => this.#requested(head, responder),
+      requested: (head, responder) => this.#calls.begin(head, admit(head, this.#rules), responder),
     };
     this.#listener = await (uws === null ? listenWithNode(options, certificate) : listenWithUws(uws, options));
     this.#ticker = setInterval(() => this.#tick(), this.limits.tickMillis).unref();
@@ -155,55 +130,13 @@ export class HttpPort implements CallHost {
       problem: this.#troubles.list(UNUSABLE_FILE)[0]?.detail ?? null,
       connections: this.#listener.connections,
       maxConnections: this.limits.connections,
-      requests: this.#calls.size,
-      waitingReaders: this.#waiting.size,
-      bufferedBytes: this.bufferedBytes,
-      unsentBytes: this.#unsentBytes(),
-      slowClients: this.#dropped,
-      responses: { ...this.#responses },
+      ...this.#calls.status(),
     };
   }
 
-  #requested(head: RequestHead, responder: Responder): Call {
-    let verdict = admit(head, this.#rules);
-    const waits = !(verdict instanceof Refusal) && isLive(head);
-    if (waits && this.#waiting.size >= this.limits.connections * this.limits.waitingShare) {
-      verdict = TOO_MANY_READERS;
-      this.#reportFull('waiting readers');
-    }
-    const call = new Call(head, verdict, responder, this);
-    this.#calls.add(call);
-    if (waits && call.isAdmitted) this.#waiting.add(call);
-    return call;
-  }
-
-  answered(status: number): void {
-    this.#responses[status] = (this.#responses[status] ?? 0) + 1;
-  }
-
-  failed(cause: string): void {
-    this.#troubles.report(FAILED_REQUEST, 'an HTTP request failed', { cause, forMillis: SHOWN_MILLIS });
-  }
-
-  ended(call: Call): void {
-    this.#calls.delete(call);
-    this.#waiting.delete(call);
-    if (this.#calls.size === 0) this.#onIdle?.();
-  }
-
-  #unsentBytes(): number {
-    let bytes = 0;
-    for (const call of this.#calls) bytes += call.unsentBytes;
-    return bytes;
-  }
-
-  #reportFull(key: string): void {
-    this.#troubles.report(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
-  }
-
   #tick(): void {
-    this.#dropSlow();
-    if (this.#listener.connections >= this.limits.connections) this.#reportFull('connections');
+    this.#calls.dropSlow();
+    if (this.#listener.connections >= this.limits.connections) this.#calls.reportFull('connections');
     const ending = this.#protection.certificate?.value.ending;
     if (ending === undefined) return;
     if (systemClock.wallMillis() < ending.fromMillis) this.#troubles.clear(ENDING_HTTP_CERTIFICATE, this.address);
@@ -211,20 +144,6 @@ export class HttpPort implements CallHost {
       this.#troubles.report(ENDING_HTTP_CERTIFICATE, `the certificate of its HTTP port ends on ${ending.date}`, {
         key: this.address,
       });
-  }
-
-  #dropSlow(): void {
-    const { slowMillis, tickMillis, unsentBytes } = this.limits;
-    let excess = this.#unsentBytes() - unsentBytes;
-    for (const call of this.#calls) {
-      if (!call.waitsForClient) continue;
-      const waitedMillis = call.slowTicks * tickMillis;
-      call.slowTicks += 1;
-      if (waitedMillis < slowMillis && !(excess > 0 && waitedMillis > 0 && call.unsentBytes > 0)) continue;
-      excess -= call.unsentBytes;
-      this.#dropped += 1;
-      call.timeOut();
-    }
   }
 
   /** A stream of events would otherwise outlive its token. */
@@ -240,15 +159,9 @@ export class HttpPort implements CallHost {
   }
 
   async #close(): Promise<void> {
-    this.isStopping = true;
     this.#ending.abort();
     this.#listener.stopListening();
-    this.handler.close();
-    const late = setTimeout(() => {
-      for (const call of this.#calls) call.abort();
-    }, this.limits.stopMillis);
-    if (this.#calls.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    clearTimeout(late);
+    await this.#calls.close();
     clearInterval(this.#ticker);
     this.#protection.tokens?.close();
     this.#protection.certificate?.close();
@@ -342,7 +255,7 @@ async function openProtection(options: ProtectionOptions): Promise<Protection> {
 }
 
 /** It is `http` in the `/status` of the worker's admin port. */
-export interface HttpStatus {
+export interface HttpStatus extends CallsStatus {
   readonly address: string;
   readonly library: 'uws' | 'node';
   readonly hasTls: boolean;
@@ -351,34 +264,17 @@ export interface HttpStatus {
   readonly problem: string | null;
   readonly connections: number;
   readonly maxConnections: number;
-  /** Requests whose responses are not complete. */
-  readonly requests: number;
-  /** Those of them that are long polls or streams of events. */
-  readonly waitingReaders: number;
-  /** Bytes of bodies that are not answered yet. */
-  readonly bufferedBytes: number;
-  /** Bytes of responses that wait for their clients. */
-  readonly unsentBytes: number;
-  /** Requests that were ended because their clients were too slow, since the start. */
-  readonly slowClients: number;
-  /** Responses since the start, by status code. */
-  readonly responses: Readonly<Record<number, number>>;
 }
 
 export function httpMetrics(status: HttpStatus): readonly ServiceMetric[] {
-  const responses = Object.entries(status.responses).map(([code, value]) => ({ labels: { code }, value }));
   return [
     gauge('scriptorium_http_connections', 'Open connections to the HTTP port.', status.connections),
     gauge('scriptorium_http_max_connections', 'Connections that the HTTP port takes at most.', status.maxConnections),
-    gauge('scriptorium_http_waiting_readers', 'Open long polls and streams of events.', status.waitingReaders),
-    gauge('scriptorium_http_buffered_bytes', 'Bodies of requests that are not answered yet.', status.bufferedBytes),
-    gauge('scriptorium_http_unsent_bytes', 'Responses that wait for their clients.', status.unsentBytes),
     gauge(
       'scriptorium_http_stale_files',
       '1 if the token file or the certificate cannot be read again, else 0.',
       status.problem === null ? 0 : 1,
     ),
-    counter('scriptorium_http_responses_total', 'Responses, by status code.', responses),
-    counter('scriptorium_http_slow_clients_total', 'Requests that were ended for a slow client.', status.slowClients),
+    ...callMetrics(status),
   ];
 }

@@ -4,14 +4,17 @@
  */
 
 import { once } from 'node:events';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { asCommonJs } from '../../../hosting.ts';
 import { optionsCheck, rules, ScriptoriumError, systemClock, textOf } from '../../../service.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
-import { releaseOf } from '../release.ts';
-import { chanceOf } from './chance.ts';
-import { drawSteps, type Inputs, type Sources, sourcesOf } from './sequence.ts';
+import { releaseOf } from '../../typed/release/release.ts';
+import { startThread } from '../../typed/release/start-thread.ts';
+import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Description, Ending, Finding, Setup, Step, Trial, Verdict } from './steps.ts';
+
+/** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
+export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
 
 /** Inputs by the name of their command or query. A state machine of bytes has one kind: bytes, or a text for its UTF-8. */
 export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'> =
@@ -54,6 +57,7 @@ export interface CheckOptions<Of extends Machine = Machine> {
 
 /** How the calls of one command or query have ended. */
 export interface CallCounts {
+  /** How many gave a result. */
   readonly returned: number;
   /** With a `Refusal`. */
   readonly refused: number;
@@ -83,12 +87,16 @@ const HEADLINES: Readonly<Record<CheckFailure, string>> = {
 
 /** What `checkMachine` rejects with. Its message has all that its fields have. */
 export class MachineCheckError extends Error {
+  /** Always `MachineCheckError`. */
   override readonly name = 'MachineCheckError';
+  /** Which check has failed. */
   readonly kind: CheckFailure;
   /** The shortest sequence that was found to show it, from the initial state on. */
   readonly steps: readonly string[];
+  /** Pass it as the option `seed` to repeat the run. */
   readonly seed: number;
 
+  /** @internal */
   /** @internal */
   constructor(kind: CheckFailure, detail: string, steps: readonly string[], seed: number) {
     const lines = steps.map((step, position) => `  ${position + 1}. ${step}`);
@@ -111,9 +119,10 @@ const checkOptions = optionsCheck<CheckOptions>({
 /**
  * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
  * differ as workers do: in clock and chance, in the queries that they get, and in their snapshots and restarts.
- * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module.
- * @example await checkMachine(seats, { commands: { hold: ({ pick }) => ({ seat: pick(['A1', 'A2']), user: 'ann' }) } });
- * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION;
+ * It needs the package fast-check, which draws and shrinks the steps.
+ * @param machine - What `defineMachine` has returned, or the URL of any state machine's module.
+ * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });
+ * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION, also without fast-check;
  * STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes more than a minute.
  */
 export async function checkMachine<Of extends Machine = Machine>(
@@ -122,16 +131,16 @@ export async function checkMachine<Of extends Machine = Machine>(
 ): Promise<CheckReport> {
   checkOptions(options);
   const { seed = 1, runs = 10, steps: length = 100, machineOptions } = options;
+  const { sourcesOf, drawSequences, stepsOf } = await loadSequences();
   const { module, bundle } = await releaseOf(machine);
   const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href, machineOptions });
   try {
     const sources = sourcesOf(await trials.description, options);
-    const chance = chanceOf(seed);
     const coverage = new Coverage(sources);
-    for (let run = 0; run < runs; run++) {
-      const steps = drawSteps(sources, length, chance);
+    for (const sequence of drawSequences(sources, length, runs, seed)) {
+      const steps = stepsOf(sequence);
       const { finding, outcomes } = await trials.run({ steps, isExact: false });
-      if (finding !== null) throw await shortest(trials, steps, finding, seed);
+      if (finding !== null) throw await shortest(trials, sequence, finding, seed);
       for (const [position, step] of steps.entries()) {
         const outcome = outcomes[position];
         if ('name' in step && outcome) coverage.add(step.name, outcome.ending, `${step.text} ${outcome.text}`);
@@ -145,21 +154,25 @@ export async function checkMachine<Of extends Machine = Machine>(
   }
 }
 
-async function shortest(
-  trials: Trials,
-  all: readonly Step[],
-  first: Finding,
-  seed: number,
-): Promise<MachineCheckError> {
+const loadSequences = () =>
+  import('./sequence.ts').catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code !== 'ERR_MODULE_NOT_FOUND') throw cause;
+    throw new ScriptoriumError('BAD_OPTION', 'checkMachine needs fast-check: npm install --save-dev fast-check', {
+      cause,
+    });
+  });
+
+async function shortest(trials: Trials, all: Sequence, first: Finding, seed: number): Promise<MachineCheckError> {
+  const { shrink } = await loadSequences();
   let last = first;
-  const stillFails = async (steps: readonly Step[], isExact = false): Promise<readonly Step[] | null> => {
+  const fails = async (steps: readonly Step[], isExact = false): Promise<boolean> => {
     const { finding } = await trials.run({ steps, isExact, only: first.kind });
-    if (finding?.kind !== first.kind) return null;
-    last = finding;
-    return steps.slice(0, finding.position + 1);
+    if (finding?.kind === first.kind) last = finding;
+    return finding === last;
   };
-  const shrunk = await shrink(all.slice(0, first.position + 1), stillFails);
-  const texts = ((await stillFails(shrunk, true)) ?? shrunk).map(({ text }) => text);
+  const steps = await shrink(all.slice(0, first.position + 1), fails);
+  await fails(steps, true);
+  const texts = steps.slice(0, last.position + 1).map(({ text }) => text);
   return new MachineCheckError(last.kind, last.detail, texts, seed);
 }
 
@@ -199,31 +212,6 @@ class Coverage {
   }
 }
 
-/** Each attempt loads the state machine's module several times. */
-const MAX_ATTEMPTS = 400;
-
-/**
- * Shortens a failing sequence by leaving out ever smaller runs of steps, as delta debugging does. Unless the attempts run out,
- * no single step of the result can be left out. `stillFails` resolves with the steps up to the failure, or null.
- */
-async function shrink<Step>(
-  failing: readonly Step[],
-  stillFails: (steps: readonly Step[]) => Promise<readonly Step[] | null>,
-): Promise<readonly Step[]> {
-  let steps = failing;
-  let attempts = 0;
-  for (let size = Math.ceil(steps.length / 2); size > 0; ) {
-    const before = steps.length;
-    for (let start = 0; start < steps.length && attempts++ < MAX_ATTEMPTS; ) {
-      const shorter = await stillFails(steps.toSpliced(start, size));
-      if (shorter === null) start += size;
-      else steps = shorter;
-    }
-    if (size > 1 || steps.length === before) size = size === 1 ? 0 : Math.ceil(size / 2);
-  }
-  return steps;
-}
-
 const TIMEOUT_MILLIS = 60_000;
 
 /**
@@ -237,7 +225,7 @@ class Trials {
 
   constructor(setup: Setup) {
     // The loaders of a test runner would only slow the thread down.
-    this.#thread = new Worker(new URL('./thread.js', import.meta.url), { workerData: setup, execArgv: [] });
+    this.#thread = startThread(new URL('./thread.js', import.meta.url), setup);
     this.#thread.on('error', (error) => this.#ended.abort(error));
     this.#thread.on('exit', (code) => this.#ended.abort(new Error(`it has ended its thread with code ${code}`)));
     this.description = this.#answer();

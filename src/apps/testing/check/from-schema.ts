@@ -1,8 +1,8 @@
 /**
- * Draws a value that probably matches a JSON Schema. Values come from small pools, so that commands meet at the same keys.
+ * Makes an arbitrary of values that probably match a JSON Schema. They come from small pools, so that commands meet at the same keys.
  * The machine's own validation has the last word, so what is not understood here is ignored.
  */
-import type { Chance } from './chance.ts';
+import fc, { type Arbitrary } from 'fast-check';
 
 /** The keywords that are understood. */
 export interface JsonSchema {
@@ -57,71 +57,80 @@ const NUMBERS = [0, 1, 2, 3, -1, 0.5, 100, 1000, 60_000];
 /** For what JSON Schema cannot say. */
 const ANYTHING = ['a', 'b', 1, 2, true, null, 1n, 2n, new Date(Date.UTC(2030)), Uint8Array.of(1), { a: 1 }, ['a']];
 
-export const drawFrom = (root: JsonSchema, chance: Chance): unknown => new Drawing(root, chance).value(root, 0);
+export const arbitraryOf = (root: JsonSchema): Arbitrary<unknown> => new Translation(root).value(root, 0);
 
-class Drawing {
+class Translation {
   readonly #root: JsonSchema;
-  readonly #chance: Chance;
+  /** By depth and reference. A schema that names itself twice would otherwise double with each level. */
+  readonly #referred = new Map<string, Arbitrary<unknown>>();
 
-  constructor(root: JsonSchema, chance: Chance) {
+  constructor(root: JsonSchema) {
     this.#root = root;
-    this.#chance = chance;
   }
 
-  value(given: JsonSchema | boolean | undefined, depth: number): unknown {
-    const { pick } = this.#chance;
-    if (depth > MAX_DEPTH) return null;
+  value(given: JsonSchema | boolean | undefined, depth: number): Arbitrary<unknown> {
+    if (depth > MAX_DEPTH) return fc.constant(null);
     const schema = typeof given === 'object' ? given : {};
-    if (schema.$ref !== undefined) return this.value(this.#resolve(schema.$ref), depth + 1);
-    if ('const' in schema) return schema.const;
+    const each = (parts: readonly JsonSchema[]) => parts.map((part) => this.value(part, depth + 1));
+    if (schema.$ref !== undefined) return this.#reference(schema.$ref, depth + 1);
+    if ('const' in schema) return fc.constant(schema.const);
     const listed = schema.enum ?? schema.examples;
-    if (listed?.length) return pick(listed);
+    if (listed?.length) return fc.constantFrom(...listed);
     const choices = schema.anyOf ?? schema.oneOf;
-    if (choices?.length) return this.value(pick(choices), depth + 1);
-    if (schema.allOf?.length && schema.type === undefined) return this.#merged(schema.allOf, depth + 1);
-    return this.#ofType(schema, depth);
+    if (choices?.length) return fc.oneof(...each(choices));
+    if (schema.allOf?.length && schema.type === undefined) return fc.tuple(...each(schema.allOf)).map(merged);
+    return fc.oneof(...[schema.type].flat().map((type) => this.#ofType(type, schema, depth)));
   }
 
-  #ofType(schema: JsonSchema, depth: number): unknown {
-    const { pick } = this.#chance;
-    switch (pick([schema.type].flat())) {
+  #ofType(type: string | undefined, schema: JsonSchema, depth: number): Arbitrary<unknown> {
+    switch (type) {
       case 'null':
-        return null;
+        return fc.constant(null);
       case 'boolean':
-        return pick([false, true]);
+        return fc.boolean();
       case 'integer':
-        return pick(numbersFor({ multipleOf: 1, ...schema }));
+        return fc.constantFrom(...numbersFor({ multipleOf: 1, ...schema }));
       case 'number':
-        return pick(numbersFor(schema));
+        return fc.constantFrom(...numbersFor(schema));
       case 'string':
-        return pick(textsFor(schema));
+        return fc.constantFrom(...textsFor(schema));
       case 'array':
         return this.#array(schema, depth + 1);
       case 'object':
         return this.#object(schema, depth + 1);
       default:
-        return pick(ANYTHING);
+        return fc.constantFrom(...ANYTHING);
     }
   }
 
-  #array({ prefixItems = [], items, minItems = 0, maxItems = Infinity }: JsonSchema, depth: number): unknown[] {
-    const extra = depth < SHALLOW_DEPTH && prefixItems.length === 0 ? this.#chance.integer(0, POOL_SIZE) : 0;
-    const length = Math.min(maxItems, Math.max(minItems, prefixItems.length) + extra);
-    return Array.from({ length }, (_, position) => this.value(prefixItems[position] ?? items, depth));
+  #array(
+    { prefixItems = [], items, minItems = 0, maxItems = Infinity }: JsonSchema,
+    depth: number,
+  ): Arbitrary<unknown> {
+    if (prefixItems.length > 0) {
+      const length = Math.max(minItems, prefixItems.length);
+      return fc.tuple(...Array.from({ length }, (_, position) => this.value(prefixItems[position] ?? items, depth)));
+    }
+    const maxLength = Math.min(maxItems, minItems + (depth < SHALLOW_DEPTH ? POOL_SIZE : 0));
+    return fc.array(this.value(items, depth), { minLength: Math.min(minItems, maxLength), maxLength });
   }
 
-  #object(schema: JsonSchema, depth: number): object {
-    const { properties = {}, required = [], additionalProperties: others, propertyNames } = schema;
-    const wants = (): boolean => depth < SHALLOW_DEPTH && this.#chance.random() < 0.5;
-    const keys = new Set([...required, ...Object.keys(properties).filter(wants)]);
-    if (schema.properties === undefined && others !== false && wants())
-      keys.add(String(this.value({ type: 'string', ...propertyNames }, depth)));
-    return Object.fromEntries([...keys].map((key) => [key, this.value(properties[key] ?? others, depth)]));
+  #object(schema: JsonSchema, depth: number): Arbitrary<unknown> {
+    const { properties, required = [], additionalProperties: others, propertyNames } = schema;
+    const isShallow = depth < SHALLOW_DEPTH;
+    if (properties === undefined && required.length === 0 && others !== false && isShallow) {
+      const keys = this.value({ type: 'string', ...propertyNames }, depth).map(String);
+      return fc.dictionary(keys, this.value(others, depth), { maxKeys: 1, noNullPrototype: true });
+    }
+    const keys = new Set([...required, ...(isShallow ? Object.keys(properties ?? {}) : [])]);
+    const fields = Object.fromEntries([...keys].map((key) => [key, this.value(properties?.[key] ?? others, depth)]));
+    return fc.record(fields, { requiredKeys: [...required], noNullPrototype: true });
   }
 
-  #merged(parts: readonly JsonSchema[], depth: number): unknown {
-    const values = parts.map((part) => this.value(part, depth));
-    return typeof values[0] === 'object' ? Object.assign({}, ...values) : values[0];
+  #reference(reference: string, depth: number): Arbitrary<unknown> {
+    const key = `${depth} ${reference}`;
+    if (!this.#referred.has(key)) this.#referred.set(key, this.value(this.#resolve(reference), depth));
+    return this.#referred.get(key)!;
   }
 
   #resolve(reference: string): JsonSchema | undefined {
@@ -129,6 +138,9 @@ class Drawing {
     return keys.reduce<JsonSchema | undefined>((at, key) => at && Reflect.get(at, key), this.#root);
   }
 }
+
+const merged = (values: unknown[]): unknown =>
+  typeof values[0] === 'object' ? Object.assign({}, ...values) : values[0];
 
 function numbersFor(schema: JsonSchema): number[] {
   const { exclusiveMinimum = -Infinity, exclusiveMaximum = Infinity, multipleOf } = schema;

@@ -1,5 +1,5 @@
 /** Gives each instance of a check the clock and chance of another host. Only the check's own thread may load this. */
-import { chanceOf } from './chance.ts';
+import { Entry } from '../../../service.ts';
 
 /** The time of the first log entry of a check. */
 export const START_MILLIS = Date.UTC(2030, 0, 1);
@@ -7,10 +7,10 @@ export const START_MILLIS = Date.UTC(2030, 0, 1);
 const SKEW_MILLIS = ((397 * 24 + 1) * 3600 + 61) * 1000 + 1;
 
 let nowMillis = START_MILLIS;
-let { random } = chanceOf(0);
+let chance = new Entry(0, 0, 0);
 
 const now = (): number => nowMillis;
-Object.assign(Math, { random: () => random() });
+Object.assign(Math, { random: () => chance.random() });
 Object.assign(Date, { now });
 globalThis.Date = new Proxy(Date, {
   construct: (target, given, made) => Reflect.construct(target, given.length === 0 ? [now()] : given, made),
@@ -20,5 +20,5 @@ globalThis.Date = new Proxy(Date, {
 /** Both repeat, so that a failure does. The clock of host 0 is behind the log's, and those of all others are ahead. */
 export function becomeHost(number: number): void {
   nowMillis = START_MILLIS + (2 * number - 1) * SKEW_MILLIS;
-  ({ random } = chanceOf(number));
+  chance = new Entry(number, 0, 0);
 }

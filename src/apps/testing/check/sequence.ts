@@ -1,111 +1,169 @@
-/** Draws the steps of a check. */
+/** Draws the steps of a check, and shrinks those that fail. It is loaded late, because fast-check is an optional peer. */
 import { types } from 'node:util';
+import fc, { type Arbitrary } from 'fast-check';
 import { nearest, ScriptoriumError } from '../../../service.ts';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../typed/format/calls.ts';
 import { encodeValue } from '../../typed/values/index.ts';
-import type { Chance } from './chance.ts';
-import { drawFrom } from './from-schema.ts';
+import { arbitraryOf } from './from-schema.ts';
 import { show } from './show.ts';
 import type { Description, InputSchemas, Step } from './steps.ts';
-
-/** Examples to pick from, or a function that draws one. An empty list leaves the command or query out. */
-export type Inputs<Input> = readonly Input[] | ((chance: Chance) => Input);
 
 type Section = 'commands' | 'queries';
 
 /** Draws calls of one command or query. */
 interface Source {
   readonly name: string;
-  draw(chance: Chance): { readonly bytes: Uint8Array; readonly text: string };
+  readonly inputs: Arbitrary<unknown>;
+  encode(input: unknown): { readonly bytes: Uint8Array; readonly text: string };
 }
+
+/** A step whose input can still be shrunk. */
+interface Drawn {
+  readonly inputs: Arbitrary<unknown>;
+  readonly input: unknown;
+  stepWith(input: unknown, index: number): Step;
+}
+
+/** A step keeps its log index when others are left out, since `context.random()` follows from it. */
+export type Sequence = readonly (Drawn & { readonly index: number })[];
 
 export type Sources = Readonly<Record<Section, readonly Source[]>> & { readonly canSnapshot: boolean };
 
 const DAY_MILLIS = 86_400_000;
 const ADVANCES_MILLIS = [1, 1, 10, 1000, 1000, 60_000, 3_600_000, DAY_MILLIS, 400 * DAY_MILLIS];
-/** Of the steps. The rest are commands. */
-const SHARES = { restart: 0.02, advance: 0.1, query: 0.25 };
+const WEIGHTS = { restart: 2, advance: 10, query: 25, command: 63 };
+/** For the steps, and again for their inputs. Each attempt loads the state machine's module several times. */
+const MAX_SHRINKS = 400;
 
 /** Throws BAD_OPTION if inputs are missing, or are for a name that the machine does not have. */
 export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Record<Section, unknown>>): Sources {
   const of = (section: Section): Source[] =>
     typed === null ? byteSources(section, given[section]) : typedSources(section, typed[section], given[section]);
   const sources = { commands: of('commands'), queries: of('queries'), canSnapshot };
-  if (sources.commands.length === 0) throw badOption('commands', 'there are none to run; give examples or a function');
+  if (sources.commands.length === 0)
+    throw badOption('commands', 'there are none to run; give examples or an arbitrary');
   return sources;
 }
 
-export function drawSteps(sources: Sources, length: number, chance: Chance): Step[] {
-  // Faults hide behind commands that undo each other, so each run leaves some out.
-  const some = sources.commands.filter(() => chance.random() < 0.8);
-  const commands = some.length > 0 ? some : sources.commands;
-  const query = (source: Source, isForAll: boolean): Step => {
-    return { kind: 'query', name: source.name, isForAll, ...source.draw(chance) };
-  };
-  const steps = Array.from({ length }, (_, position): Step => {
-    const index = position + 1;
-    let lot = chance.random();
-    const restarts = lot < SHARES.restart || position === Math.ceil(length / 2);
-    if (restarts && sources.canSnapshot) return { kind: 'restart', text: 'restart from a snapshot' };
-    lot -= SHARES.restart;
-    if (lot < SHARES.advance) {
-      const millis = chance.pick(ADVANCES_MILLIS);
-      return { kind: 'advance', millis, index, text: `clock.advance(${millis})` };
-    }
-    lot -= SHARES.advance;
-    if (lot < SHARES.query && sources.queries.length > 0)
-      return query(chance.pick(sources.queries), chance.random() < 0.5);
-    const source = chance.pick(commands);
-    return { kind: 'command', name: source.name, index, ...source.draw(chance) };
-  });
-  const asked = sources.queries.map((source) => query(source, true));
-  // So that timers fire which were set late in the run, or for years ahead.
-  const millis = 3660 * DAY_MILLIS;
-  return [...steps, ...asked, { kind: 'advance', millis, index: length + 1, text: `clock.advance(${millis})` }];
+const drawing = <Input>(inputs: Arbitrary<Input>, stepWith: (input: Input, index: number) => Step): Arbitrary<Drawn> =>
+  inputs.map((input) => ({ inputs, input, stepWith }));
+
+const RESTART = drawing(fc.constant(null), () => ({ kind: 'restart', text: 'restart from a snapshot' }));
+
+const advance = (...choices: number[]): Arbitrary<Drawn> =>
+  drawing(fc.constantFrom(...choices), (millis, index) => ({
+    kind: 'advance',
+    millis,
+    index,
+    text: `clock.advance(${millis})`,
+  }));
+
+const command = ({ name, inputs, encode }: Source): Arbitrary<Drawn> =>
+  drawing(inputs, (input, index) => ({ kind: 'command', name, index, ...encode(input) }));
+
+const query = ({ name, inputs, encode }: Source, isForAll: boolean): Arbitrary<Drawn> =>
+  drawing(inputs, (input) => ({ kind: 'query', name, isForAll, ...encode(input) }));
+
+function sequences({ commands, queries, canSnapshot }: Sources, length: number): Arbitrary<Sequence> {
+  const [restarts, asked] = [canSnapshot ? [RESTART] : [], queries.map((source) => query(source, true))];
+  const among = (weight: number, all: Arbitrary<Drawn>[]) =>
+    all.length > 0 ? [{ weight, arbitrary: fc.oneof(...all) }] : [];
+  const step = fc.oneof(
+    ...among(WEIGHTS.command, commands.map(command)),
+    ...among(WEIGHTS.query, [...asked, ...queries.map((source) => query(source, false))]),
+    ...among(WEIGHTS.advance, [advance(...ADVANCES_MILLIS)]),
+    ...among(WEIGHTS.restart, restarts),
+  );
+  const half = fc.array(step, { minLength: Math.ceil(length / 2), maxLength: Math.ceil(length / 2) });
+  // The last step fires the timers that were set late in the run, or for years ahead.
+  return fc
+    .tuple(half, fc.tuple(...restarts), half, fc.tuple(...asked, advance(3660 * DAY_MILLIS)))
+    .map((parts) => parts.flat().map((drawn, position) => ({ ...drawn, index: position + 1 })));
+}
+
+/** Faults hide behind commands that undo each other, so each run but the first leaves some out. */
+export function* drawSequences(sources: Sources, length: number, runs: number, seed: number): Generator<Sequence> {
+  const { commands } = sources;
+  const partial = fc
+    .subarray([...commands], { minLength: Math.ceil(commands.length / 2) })
+    .chain((some) => sequences({ ...sources, commands: some }, length));
+  for (const [run, own] of sample(fc.integer(), runs, seed).entries())
+    yield* sample(run === 0 ? sequences(sources, length) : partial, 1, own);
+}
+
+const sample = <Value>(values: Arbitrary<Value>, numRuns: number, seed: number): Value[] =>
+  fc.sample(values, { numRuns, seed, unbiased: true });
+
+export const stepsOf = (sequence: Sequence): Step[] =>
+  sequence.map(({ stepWith, input, index }) => stepWith(input, index));
+
+/** Leaves steps out, and then simplifies the inputs of the others. */
+export async function shrink(failing: Sequence, fails: (steps: readonly Step[]) => Promise<boolean>): Promise<Step[]> {
+  const short = await smallest(fc.subarray([...failing]), [...failing], (some) => fails(stepsOf(some)));
+  const simpler = short.map(({ inputs, input }) =>
+    inputs.canShrinkWithoutContext(input) ? inputs : fc.constant(input),
+  );
+  const stepsWith = (inputs: unknown[]): Step[] => short.map(({ stepWith, index }, at) => stepWith(inputs[at], index));
+  const drawn = short.map(({ input }) => input);
+  return stepsWith(await smallest(fc.tuple(...simpler), drawn, (inputs) => fails(stepsWith(inputs))));
+}
+
+async function smallest<Value>(
+  values: Arbitrary<Value>,
+  failing: Value,
+  fails: (value: Value) => Promise<boolean>,
+): Promise<Value> {
+  // An attempt that cannot be run shows another fault than the one that is being narrowed down.
+  const passes = async (value: Value): Promise<boolean> =>
+    !(await Promise.resolve(value)
+      .then(fails)
+      .catch(() => false));
+  const property = fc.asyncProperty(fc.limitShrink(values, MAX_SHRINKS), passes);
+  const { counterexample } = await fc.check(property, { examples: [[failing]], numRuns: 1, seed: 0 });
+  return counterexample?.[0] ?? failing;
 }
 
 function byteSources(section: Section, given: unknown): Source[] {
-  const input = given === undefined ? null : drawerOf(section, given);
-  if (input === null) return [];
-  const draw: Source['draw'] = (chance) => {
-    const value = input(chance);
+  const inputs = given === undefined ? null : inputsOf(section, given);
+  if (inputs === null) return [];
+  const encode: Source['encode'] = (value) => {
     if (typeof value !== 'string' && !types.isUint8Array(value))
       throw badOption(section, `${show(value)} is not allowed; a state machine of bytes takes bytes or a string`);
     const bytes = new Uint8Array(typeof value === 'string' ? Buffer.from(value) : value);
     return { bytes, text: `${section === 'commands' ? 'apply' : 'read'}(${show(bytes)})` };
   };
-  return [{ name: section, draw }];
+  return [{ name: section, inputs, encode }];
 }
 
 function typedSources(section: Section, schemas: InputSchemas, given: unknown = {}): Source[] {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     throw badOption(section, 'give an object with the inputs for each name');
-  const inputs = new Map<string, unknown>(Object.entries(given));
-  for (const name of inputs.keys())
+  const byName = new Map<string, unknown>(Object.entries(given));
+  for (const name of byName.keys())
     if (!schemas.has(name))
       throw badOption(`${section}.${name}`, `the machine has no such name${nearest(name, [...schemas.keys()])}`);
   const kind = section === 'commands' ? TYPED_COMMAND.calls : TYPED_QUERY.query;
   return [...schemas].flatMap(([name, schema]) => {
     const path = `${section}.${name}`;
-    let input: ((chance: Chance) => unknown) | null;
-    if (inputs.get(name) !== undefined) input = drawerOf(path, inputs.get(name));
-    else if (schema !== 'unknown') input = (chance) => (schema === 'none' ? undefined : drawFrom(schema, chance));
-    else throw badOption(path, 'its schema offers no JSON Schema to draw inputs from; give examples or a function');
-    if (input === null) return [];
-    const draw: Source['draw'] = (chance) => {
-      const value = input(chance);
+    let inputs: Arbitrary<unknown> | null;
+    if (byName.get(name) !== undefined) inputs = inputsOf(path, byName.get(name));
+    else if (schema !== 'unknown') inputs = schema === 'none' ? fc.constant(undefined) : arbitraryOf(schema);
+    else throw badOption(path, 'its schema offers no JSON Schema to draw inputs from; give examples or an arbitrary');
+    if (inputs === null) return [];
+    const encode: Source['encode'] = (value) => {
       const bytes = new Uint8Array(encodeCalls(kind, [{ name, key: '', input: encodeValue(value) }]));
       return { bytes, text: `${path}(${value === undefined ? '' : show(value)})` };
     };
-    return [{ name: path, draw }];
+    return [{ name: path, inputs, encode }];
   });
 }
 
 /** Null for an empty list. */
-function drawerOf(path: string, inputs: unknown): ((chance: Chance) => unknown) | null {
-  if (typeof inputs === 'function') return (chance) => inputs(chance);
-  if (!Array.isArray(inputs)) throw badOption(path, 'give a list of examples, or a function that draws an input');
-  return inputs.length === 0 ? null : (chance) => chance.pick(inputs);
+function inputsOf(path: string, given: unknown): Arbitrary<unknown> | null {
+  if (Array.isArray(given)) return given.length === 0 ? null : fc.constantFrom(...given);
+  // Not `instanceof`: a test in CommonJS has another copy of the library.
+  if (typeof (given as Partial<Arbitrary<unknown>> | null)?.generate === 'function') return given as Arbitrary<unknown>;
+  throw badOption(path, 'give a list of examples, or an arbitrary of fast-check');
 }
 
 const badOption = (path: string, why: string): ScriptoriumError =>

@@ -15,6 +15,7 @@ export interface FailedTimer {
   readonly id: string | null;
   /** Absent if it has more than 64 KiB. */
   readonly input?: unknown;
+  /** How often it has run and thrown. */
   readonly attempts: number;
   /** That of the last attempt, with file and line. */
   readonly error: string;

@@ -45,6 +45,7 @@ export type CallArguments<Of extends Handler, Options> =
 
 /** What a client needs to know of a machine. Give `typeof machine`. */
 export interface MachineType {
+  /** The handlers and schemas from which the client's types are inferred. */
   readonly definition: {
     readonly commands: Handlers;
     readonly queries: Handlers;
@@ -138,7 +139,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   function watch(name: string, input: unknown, options: WatchOptions = NO_OPTIONS): AsyncGenerator<unknown, void> {
     checkWatchOptions(options);
     const bytes = queryOf(name, input);
-    return interruptible(options.signal, async function* (signal) {
+    return interruptible(service, options.signal, async function* (signal) {
       for await (const answer of watches.answers(bytes, signal)) yield answerOf(name, answer);
     });
   }
@@ -177,16 +178,19 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
 
 /** A generator's own `return` waits for a pending `next`, which for a query that never changes would be for ever. */
 function interruptible<Item>(
+  service: LogService,
   signal: AbortSignal | undefined,
   items: (signal: AbortSignal) => AsyncIterable<Item>,
 ): AsyncGenerator<Item, void> {
   const own = new AbortController();
   const generator = (async function* () {
     const cancel = onAbort(signal, () => own.abort());
+    const release = service.onStop?.(() => own.abort());
     try {
       if (signal?.aborted !== true) yield* items(own.signal);
     } finally {
       cancel();
+      release?.();
     }
   })();
   const end = generator.return.bind(generator);

@@ -53,6 +53,7 @@ export interface CommandContext<Timers extends Handlers = Handlers, Events exten
 export interface Handler<Input = unknown, Result = unknown> {
   /** Null if it takes no input. */
   readonly schema: StandardSchemaV1 | null;
+  /** The function that was given with the schema. */
   readonly run: (state: never, input: never, context: never) => unknown;
   /** Only for the compiler. */
   readonly types?: { readonly input: Input; readonly result: Result };
@@ -162,7 +163,9 @@ export interface MachineDefinition<
    * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
   readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
+  /** How long and how many idempotency keys are remembered. */
   readonly idempotency?: IdempotencyOptions;
+  /** How long the state from before a migration is kept, so that the migration can be taken back. */
   readonly rollback?: RollbackBounds;
   /**
    * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.
@@ -171,7 +174,9 @@ export interface MachineDefinition<
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
   readonly timers?: (command: CommandBuilder<State, Handlers, Events>) => Timers;
+  /** The handlers that change the state, by name, each with the schema of its input. One that throws changes nothing. */
   readonly commands: (command: CommandBuilder<State, Timers, Events>) => Commands;
+  /** The handlers that only read the state, by name. */
   readonly queries?: (query: QueryBuilder<State>) => Queries;
 }
 
@@ -182,26 +187,35 @@ export interface CheckedDefinition<
   Queries extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
 > {
+  /** What the state belongs to. Code with another name never takes it over. */
   readonly name: string;
+  /** The version of the state's shape. */
   readonly version: number;
+  /** Makes the initial state. */
   readonly state: () => State;
+  /** The function that leads to each version from the one before. */
   readonly migrations: Readonly<Record<number, (old: never) => object>>;
+  /** How long and how many idempotency keys are remembered. */
   readonly idempotency: Required<IdempotencyOptions>;
+  /** How long the state from before a migration is kept. */
   readonly rollback: Required<RollbackBounds>;
   /** Null if the machine declares none. It has no prototype. */
   readonly events: Events | null;
   /** These three have no prototype, so any name can be looked up. */
   readonly timers: Handlers;
+  /** The handlers that change the state, by name. */
   readonly commands: Commands;
+  /** The handlers that read it, by name. */
   readonly queries: Queries;
 }
 
-/** What `defineMachine` returns: the default export of a state machine's module. */
+/** What `defineMachine` returns. */
 export interface Machine<
   State = unknown,
   Commands extends Handlers = Handlers,
   Queries extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
 > extends StateMachineFactory {
+  /** What was given to `defineMachine`, with the defaults filled in. */
   readonly definition: CheckedDefinition<State, Commands, Queries, Events>;
 }

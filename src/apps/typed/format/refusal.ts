@@ -8,10 +8,13 @@ const BRAND = Symbol.for('scriptorium.Refusal');
  * and data.
  */
 export class Refusal<Code extends string = string, Data = unknown> extends Error {
+  /** Always `Refusal`. */
   override readonly name = 'Refusal';
   /** A command that is refused has changed nothing. */
   readonly outcome = 'not-executed';
+  /** Why the call was refused, for the caller's code to test. */
   readonly code: Code;
+  /** What the handler has passed with the code. */
   readonly data: Data;
 
   /**

@@ -13,10 +13,13 @@ export type RollbackFate = 'replayed' | 'differs' | 'lost' | 'stranded';
 
 /** All calls of one command or timer that have the same fate, for the same reason. */
 export interface RollbackGroup {
+  /** The name of the command or timer. */
   readonly name: string;
+  /** What the rollback does to these calls. */
   readonly fate: RollbackFate;
   /** In words; empty for `replayed`. */
   readonly why: string;
+  /** How many calls there are. */
   readonly count: number;
 }
 
@@ -26,6 +29,7 @@ export interface RollbackCall<Input = unknown> extends Omit<RollbackGroup, 'coun
   readonly index: number;
   /** Its idempotency key; empty if it had none. */
   readonly key: string;
+  /** What the command or timer was called with. */
   readonly input: Input;
 }
 

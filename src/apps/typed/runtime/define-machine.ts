@@ -11,7 +11,7 @@ import type {
   MachineDefinition,
 } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
-import { noteOrigin } from './origin.ts';
+import { traceOrigin } from './origin.ts';
 
 const FIELDS = [
   'name',
@@ -39,7 +39,7 @@ const BOUNDS = {
 const MAX_VERSION = 2 ** 31;
 
 /**
- * Makes a state machine of plain data and functions. Export it as the default of its module.
+ * Makes a state machine of plain data and functions. Give it to `startNode`, or export it as the default of a module.
  * @throws BAD_OPTION, with what is wrong in the definition.
  * @example
  * export default defineMachine({
@@ -61,8 +61,10 @@ export function defineMachine<
 ): Machine<State, Commands, Queries, Events> {
   const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events>;
   const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
-  noteOrigin(machine);
-  return machine;
+  // The key is spelt out, since by it `bundleCall` knows this function in an application's bundle.
+  return Object.defineProperty(machine, Symbol.for('scriptorium/machine#defineMachine'), {
+    value: traceOrigin(defineMachine),
+  });
 }
 
 function check(given: unknown): CheckedDefinition {

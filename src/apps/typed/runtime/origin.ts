@@ -1,49 +1,62 @@
-/** Remembers which module has made a state machine, so that a test can hand it to workers, which load modules. */
+/** Remembers where a state machine was defined, so that its code can be handed to workers, which load modules. */
+import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
+import type { CallLocation } from '../../../hosting.ts';
 
-/** A test runner may have its own copy of this file. */
-const ORIGIN = Symbol.for('scriptorium.origin');
-const MAX_FRAMES = 32;
+/** A test runner or a bundle may have its own copy of this file. */
+const ORIGIN = Symbol.for('scriptorium/machine#defineMachine');
+const MAX_FRAMES = 16;
 
-export interface Origin {
-  readonly module: URL;
-  /** Where in the module a state machine was made. If there are several, nobody knows which is the default export. */
-  readonly locations: Set<string>;
+export interface Frame extends CallLocation {
+  /** The file's `stampOf` when the call was made. */
+  readonly stamp: string;
 }
 
-const origins = new Map<string, Origin>();
-
-/** Notes the module whose top-level code is running. That need not be the caller's: a helper may make the machine. */
-export function noteOrigin(factory: object): void {
-  const site = callSites().find(isModuleBody);
-  const file = site?.getFileName() ?? '';
-  if (site === undefined || !(file.startsWith('file:') || isAbsolute(file))) return;
-  // Loaders add a query to the URL of a module that they load again.
-  const module = pathToFileURL(file.startsWith('file:') ? fileURLToPath(file) : file);
-  const origin = origins.get(module.href) ?? { module, locations: new Set() };
-  origins.set(module.href, origin);
-  origin.locations.add(`${site.getLineNumber()}:${site.getColumnNumber()}`);
-  Object.defineProperty(factory, ORIGIN, { value: origin });
+/** The call of `define` and those that have led to it, as far as they are in files. */
+export function traceOrigin(define: (given: never) => unknown): readonly Frame[] {
+  const sites = stackBelow(define, (_, all) => all);
+  const frames: Frame[] = [];
+  let printed: string[] | undefined;
+  for (const site of Array.isArray(sites) ? (sites as NodeJS.CallSite[]) : []) {
+    const path = pathOf(site.getFileName());
+    if (path === null) break;
+    // tsx and test runners run other text than the file has, and correct the places only in a printed stack.
+    printed ??= String(stackBelow(define, Error.prepareStackTrace))
+      .split(/\n\s+at /)
+      .slice(1);
+    const [, file, ...place] = /(?:^|[( ])((?:file:)?\/.*):(\d+):(\d+)\)?$/.exec(printed[frames.length] ?? '') ?? [];
+    const [line, column] = pathOf(file) === path ? place : [site.getLineNumber(), site.getColumnNumber()];
+    frames.push({ path, line: Number(line), column: Number(column), stamp: stampOf(path) });
+  }
+  return frames;
 }
 
-/** Undefined if nothing was noted, or the module is no file. */
-export const originOf = (factory: object): Origin | undefined => Reflect.get(factory, ORIGIN);
+/** Undefined unless `defineMachine` has made it. */
+export const originOf = (factory: object): readonly Frame[] | undefined => Reflect.get(factory, ORIGIN);
 
-/** Node.js and test runners wrap a module in a function that begins in its first line, or before it. */
-const isModuleBody = (site: NodeJS.CallSite): boolean =>
-  !site.getFunctionName() &&
-  ((site as { getEnclosingLineNumber?(): number | null }).getEnclosingLineNumber?.() ?? 1) <= 1;
+/** Changes when the file is written. Empty if it cannot be read. */
+export function stampOf(path: string): string {
+  try {
+    const { mtimeMs, size } = statSync(path);
+    return `${mtimeMs} ${size}`;
+  } catch {
+    return '';
+  }
+}
 
-/** The frames as V8 has them: the text of a stack is rewritten by source maps and test runners. */
-function callSites(): NodeJS.CallSite[] {
+function pathOf(file: string | null | undefined): string | null {
+  if (file?.startsWith('file:///')) return fileURLToPath(file);
+  return file && isAbsolute(file) ? file : null;
+}
+
+function stackBelow(callee: (given: never) => unknown, prepare: typeof Error.prepareStackTrace): unknown {
   const { prepareStackTrace, stackTraceLimit } = Error;
   try {
-    Error.prepareStackTrace = (_, sites) => sites;
-    Error.stackTraceLimit = MAX_FRAMES;
-    const holder: { stack?: NodeJS.CallSite[] } = {};
-    Error.captureStackTrace(holder, callSites);
-    return Array.isArray(holder.stack) ? holder.stack : [];
+    Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: MAX_FRAMES });
+    const holder: { stack?: unknown } = {};
+    Error.captureStackTrace(holder, callee);
+    return holder.stack;
   } finally {
     Object.assign(Error, { prepareStackTrace, stackTraceLimit });
   }

@@ -3,6 +3,7 @@ import { formatCount, formatCounted, formatSpan, type ServiceStatus, type Status
 
 /** The timers of a typed state machine. */
 export interface TimerFigures {
+  /** How many are set and have not fired yet. */
   readonly pending: number;
   /** When the next one is due, in milliseconds since 1970 by the log's clock. Null also while a restore holds them. */
   readonly nextMillis: number | null;
@@ -16,8 +17,9 @@ export interface TimerFigures {
 
 /** What a worker reports of the timers of its state machine. */
 export interface TimersStatus extends TimerFigures {
-  /** Only at the leader: for how many milliseconds the next timer has been due, and why it could not be fired. */
+  /** Only at the leader: for how many milliseconds the next timer has been due. */
   readonly lateMillis: number;
+  /** Only at the leader: why the next timer could not be fired. Otherwise null. */
   readonly firingError: string | null;
 }
 

@@ -21,7 +21,7 @@ import {
   isDue,
   renew,
 } from '../../../ops/operator/pki/certificates.ts';
-import { type Command, defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { type Command, defineCommand, EXIT } from '../../command.ts';
 import {
   badOption,
   certificateHolder,
@@ -45,7 +45,7 @@ const certificateDays = integer({
   unit: 'days',
 });
 
-const parent: ParentCommand = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
+const parent = 'certificate';
 
 /** An authority should be replaced when it has less than this left. */
 const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
@@ -299,7 +299,7 @@ const replaceAuthority = defineCommand({
 });
 
 /** `certificate from-secret`: a certificate and a cluster file for a cluster that runs with `--peers`. */
-const fromSecret = (parent: ParentCommand): Command =>
+const fromSecret = (parent: string): Command =>
   defineCommand({
     parent,
     name: 'from-secret',

@@ -20,7 +20,7 @@ import {
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
-import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import {
   address,
   badOption,
@@ -36,7 +36,7 @@ import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
 import { json, readContacts, tls, workers } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
-const parent: ParentCommand = { name: 'members', summary: 'list or change the scribes of a running cluster' };
+const parent = 'members';
 
 const whom = {
   cluster: filePath({

@@ -41,7 +41,6 @@ function describe({ restoredIndex, entries, commands, ...found }: Replay, name: 
 
 export const replay = defineCommand({
   name: 'replay',
-  summary: 'apply the log to new state-machine code, and compare its answers',
   examples: [
     '--cluster data/cluster.json --machine counter-2.js --baseline counter.js',
     '--from s3://backups/orders --machine counter-2.js',

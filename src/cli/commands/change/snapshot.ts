@@ -4,12 +4,12 @@ import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { scribeIn } from '../../../net/rpc/status-queries.ts';
 import { exportSnapshot } from '../../../ops/operator/archive/export.ts';
 import { findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
-import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, outputPath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 
-const parent: ParentCommand = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
+const parent = 'snapshot';
 
 const takeSnapshotCommand = defineCommand({
   parent,

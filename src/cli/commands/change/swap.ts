@@ -27,7 +27,6 @@ const options = {
 
 export const swap = defineCommand({
   name: 'swap',
-  summary: 'replace the state machine of all workers at one place in the log',
   examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
   async run({ machine, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {

@@ -15,7 +15,6 @@ import type { BenchRun } from '../../../tools/bench/run.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, list } from '../../options/options.ts';
 import { formatCount, formatFigures, formatMicros, print } from '../../output.ts';
-import { BENCH } from './bench.ts';
 
 const conditions = list({
   placeholder: 'condition',
@@ -81,7 +80,7 @@ function diskRow({ before, after }: Comparison, steps: readonly Comparison['befo
 }
 
 export const benchCompare = defineCommand({
-  parent: BENCH,
+  parent: 'bench',
   name: 'compare',
   summary: 'compare two reports, and tell change from chance',
   examples: ["before.json after.json --fail-if 'p99>+10%'"],

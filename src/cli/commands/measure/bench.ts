@@ -309,10 +309,8 @@ async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): 
   if (hlog !== undefined) await making(hlog, writeFile(hlog, intervalLogOf(run)));
 }
 
-export const BENCH = { name: 'bench', summary: 'measure writes, compared with the disk alone' } as const;
-
 export const bench = defineCommand({
-  ...BENCH,
+  name: 'bench',
   examples: ['--outstanding 1,64,512 --html bench.html', '--cluster fleet/cluster.json --out before.json'],
   options,
   async run(settings) {

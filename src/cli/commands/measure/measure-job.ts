@@ -28,9 +28,7 @@ function measure({ version, command, settings, names = {} }: Partial<Job>): Prom
 
 export const measureJob = defineCommand({
   name: JOB_COMMAND,
-  summary: 'make the load of bench or tune on this host',
   examples: ['{}'],
-  hidden: true,
   options: { job: jsonText({ description: 'What to measure.', defaultValue: '{}' }) },
   operands: ['job'],
   async run(settings) {

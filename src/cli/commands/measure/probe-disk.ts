@@ -36,7 +36,6 @@ function describe({ fileSystem, durabilityWarning, directIo, alignment, rows }: 
 
 export const probeDiskCommand = defineCommand({
   name: 'probe-disk',
-  summary: 'measure the disk in every write mode',
   examples: ['--dir /var/lib/scriptorium'],
   options,
   async run(settings) {

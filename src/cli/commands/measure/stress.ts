@@ -9,7 +9,7 @@ import { making } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
-import { DEFAULT_FAULTS, FAULT_NAMES, type FaultName, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
+import { FAULT_NAMES, type FaultName, faultsFor, MOUNTING_FAULTS, whyUnfit } from '../../../tools/stress/faults.ts';
 import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
@@ -56,6 +56,7 @@ const options = {
     description: 'What the clients use; without it the key-value store. The others run on named logs, also together',
     choices: ['store', ...LOG_WORKLOADS],
   }),
+  embedded: toggle({ description: 'Run three applications that call startNode, instead of scribes and workers.' }),
   allowReboot: toggle({
     description: 'Let power-loss force all hosts of a fleet to reboot, with all else that runs there.',
   }),
@@ -135,8 +136,12 @@ async function experiment(
 }
 
 /** The faults that are named; null for `none`. */
-function namedFaults({ faults, cluster, allowReboot }: Settings<typeof options>): FaultName[] | null {
+function namedFaults({ faults, cluster, allowReboot, embedded }: Settings<typeof options>): FaultName[] | null {
   const named = faults.filter((name) => name !== 'none');
+  for (const name of named) {
+    const why = whyUnfit(name, embedded);
+    if (why !== null) throw badOption(`--faults ${name}: ${why}`);
+  }
   if (named.length === faults.length) return named;
   if (cluster === undefined || named.length > 0 || allowReboot)
     throw badOption('--faults none needs --cluster, and goes with no other fault, nor with --allow-reboot');
@@ -176,14 +181,15 @@ async function openTarget(
   settings: Settings<typeof options>,
   { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
 ): Promise<Target> {
-  const { cluster, allowReboot } = settings;
+  const { cluster, allowReboot, embedded: isEmbedded } = settings;
   const faults = namedFaults(settings) ?? [];
   const named = logWorkloads(settings);
   const machine = { hasLogs: named.length > 0, isTyped: named.includes('typed') };
   if (cluster === undefined)
     return await startOwnCluster({
       seed,
-      faults: faults.length === 0 ? DEFAULT_FAULTS : faults,
+      faults: faults.length === 0 ? faultsFor(isEmbedded).filter((name) => !MOUNTING_FAULTS.includes(name)) : faults,
+      isEmbedded,
       ...machine,
       directory,
     });
@@ -200,7 +206,6 @@ async function openTarget(
 
 export const stress = defineCommand({
   name: 'stress',
-  summary: 'try a cluster under faults, and judge whether it kept its promises',
   examples: [
     '--seconds 300 --faults kill-all,partition',
     '--workloads streams,groups',
@@ -211,6 +216,8 @@ export const stress = defineCommand({
     const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
     if (cluster !== undefined && repeated !== 'none')
       throw badOption('--experiment does not go with --cluster: it starts a cluster of its own');
+    if (settings.embedded && (cluster !== undefined || repeated !== 'none'))
+      throw badOption('--embedded goes with neither --cluster nor --experiment');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
     const named = logWorkloads(settings);
@@ -233,6 +240,7 @@ export const stress = defineCommand({
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
       ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
       ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
+      ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
     await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);

@@ -173,7 +173,6 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
 
 export const tune = defineCommand({
   name: 'tune',
-  summary: 'find the calls in flight and batch sizes that suit this machine and disk',
   examples: ["--target 'p99<2ms' --seconds 120 --html tune.html", '--cluster fleet/cluster.json --seconds 60'],
   options,
   async run(settings) {

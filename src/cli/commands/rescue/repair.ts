@@ -4,7 +4,7 @@ import {
   type CutPlace,
   planRepair,
   type RepairPlan,
-  repairDirectory,
+  repairAnyDirectory,
 } from '../../../storage/journal-tools.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
@@ -30,7 +30,9 @@ function toPlace(given: string): CutPlace {
 
 function describeLoss({ loses }: Cut): string {
   if (loses.segments.length === 0) return 'what is missing: no file here has any of it';
-  const batches = loses.batches.map(({ sublog, from, to }) => `entries ${from} to ${to} of sublog ${sublog}`);
+  const batches = loses.batches.map(({ sublog, from, to, inCheckpoint }) =>
+    inCheckpoint ? `a checkpoint of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
+  );
   const found = [...batches, ...(loses.votes ? ['a term or vote'] : [])];
   const read = found.length === 0 ? 'nothing of it can be read' : `of it can be read: ${found.join(', ')}`;
   return `${loses.bytes} bytes in ${loses.segments.join(', ')}; ${read}`;
@@ -66,7 +68,6 @@ const told = ({ failure, blocks, ...plan }: RepairPlan): object => ({ ...plan, f
 
 export const repair = defineCommand({
   name: 'repair',
-  summary: 'say what would make a damaged directory open, and do it when told to',
   examples: ['--dir data/a', '--dir data/a --apply'],
   options,
   async run({ dir, apply, cut, json: asJson }) {
@@ -80,7 +81,7 @@ export const repair = defineCommand({
       else printPlan(plan);
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
-    const repaired = await repairDirectory(dir, place);
+    const repaired = await repairAnyDirectory(dir, place);
     const after = await planRepair(dir);
     if (asJson) printJson({ ...told(after), repaired });
     else {

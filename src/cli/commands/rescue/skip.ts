@@ -19,7 +19,6 @@ const options = {
 
 export const skip = defineCommand({
   name: 'skip',
-  summary: 'have all workers skip a log entry that ends their state machines',
   examples: ['--cluster data/cluster.json --index 1042'],
   options,
   async run({ index, workers: named, json: asJson, ...access }) {

@@ -88,7 +88,6 @@ function printPlan(plan: RecoveryPlan): void {
 
 export const unsafeRecover = defineCommand({
   name: 'unsafe-recover',
-  summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
   examples: ['--from data/a'],
   options,
   async run(settings) {

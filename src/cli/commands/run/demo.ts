@@ -75,9 +75,7 @@ function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstr
 
 export const demo = defineCommand({
   name: 'demo',
-  summary: 'show a cluster take load, lose its leader and go on',
   examples: ['--seconds 20'],
-  hidden: true,
   options,
   async run(settings) {
     const { seconds, basePort } = settings;

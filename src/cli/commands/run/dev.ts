@@ -161,7 +161,6 @@ const isTypedModule = (path: string): Promise<boolean> =>
 
 export const dev = defineCommand({
   name: 'dev',
-  summary: 'run a whole cluster on this machine, and take new code when it is saved',
   examples: ['', '--dir counter-data --machine counter.js --worker-count 3'],
   options,
   isServer: true,

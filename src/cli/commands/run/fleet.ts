@@ -8,7 +8,7 @@ import { statesOn, workersOf } from '../../../tools/fleet/health.ts';
 import { type Host, onEach, outputOf, type Progress } from '../../../tools/fleet/host.ts';
 import { DEFAULT_PORT, fleetUp } from '../../../tools/fleet/up.ts';
 import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
-import { type Command, defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
@@ -16,7 +16,7 @@ import { textInFile } from '../../options/settings.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
 import { archiveSource, hold, startEmptyBeside } from '../../services/archive/options.ts';
 
-const parent: ParentCommand = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
+const parent = 'fleet';
 
 const sshNames = list({
   placeholder: 'host',

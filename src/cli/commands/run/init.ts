@@ -221,7 +221,6 @@ function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored):
 
 export const init = defineCommand({
   name: 'init',
-  summary: 'make a cluster, or one scribe of it on another host',
   examples: [
     '--dir data --scribe a=10.0.0.1:7101,b=10.0.0.2:7101,c=10.0.0.3:7101',
     '--cluster cluster.json --only b --dir /var/lib/scriptorium/b',

@@ -4,13 +4,12 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import type { ScribeRole } from '../../../embed/by-peers.ts';
 import { isAnyHost, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
-import type { SharingSecurity } from '../../../net/security.ts';
 import { ScribeNode } from '../../../node/scribe/node.ts';
-import type { ScribeNodeOptions } from '../../../node/scribe/options.ts';
 import { startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfScribe } from '../../../ops/admin/nodes.ts';
 import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
@@ -75,6 +74,24 @@ function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBy
   return { writeMode, blocksInFlight, maxBlockBytes, lingerMicros };
 }
 
+export const storageOptions = {
+  allowBuffered,
+  ...writeOptions,
+  maxUnarchivedMib: integer({
+    description: 'Log that is kept while the archive lacks it, and as much of dead packs; less if the disk runs short.',
+    defaultValue: 16 * 1024,
+    minimum: 0,
+    maximum: 1024 ** 3,
+    unit: 'MiB',
+  }),
+  maxLocalMib: integer({
+    description: 'With tiering: packs above which the oldest are left to the archive; at most half of the disk.',
+    minimum: 1,
+    maximum: 1024 ** 3,
+    unit: 'MiB',
+  }),
+};
+
 const options = {
   dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join or --peers.' }),
   join: filePath({
@@ -93,23 +110,9 @@ const options = {
   ...securityOptions,
   reservedDescriptors,
   transport,
-  allowBuffered,
-  ...writeOptions,
+  ...storageOptions,
   electionTimeoutMillis,
   maxLeaseMillis: lease('Longest lease promised to a leader'),
-  maxUnarchivedMib: integer({
-    description: 'Log that is kept while the archive lacks it, and as much of dead packs; less if the disk runs short.',
-    defaultValue: 16 * 1024,
-    minimum: 0,
-    maximum: 1024 ** 3,
-    unit: 'MiB',
-  }),
-  maxLocalMib: integer({
-    description: 'With tiering: packs above which the oldest are left to the archive; at most half of the disk.',
-    minimum: 1,
-    maximum: 1024 ** 3,
-    unit: 'MiB',
-  }),
   logLevel,
   json,
 };
@@ -136,18 +139,29 @@ const named = ({ clusterId, scribes }: ClusterFile, scribeId: string): Expected 
   address: scribes.find((member) => member.scribeId === scribeId)?.address,
 });
 
-async function startNode(
-  options: SharingSecurity<ScribeNodeOptions>,
-  nonVoter: (() => Promise<void>) | null,
-): Promise<ScribeNode> {
-  try {
-    return await ScribeNode.start(options);
-  } catch (error) {
-    if (nonVoter === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
-    await nonVoter();
-    return await ScribeNode.start(options);
-  }
-}
+type OwnSettings = Pick<
+  Settings<typeof options>,
+  keyof typeof storageOptions | 'zone' | 'transport' | 'electionTimeoutMillis' | 'maxLeaseMillis'
+>;
+
+export const scribeRole = (settings: OwnSettings, directory: string, logger: Logger): ScribeRole => ({
+  directory,
+  allowBuffered: settings.allowBuffered,
+  start: (place) =>
+    ScribeNode.start({
+      directory,
+      ...place,
+      zone: settings.zone,
+      transport: settings.transport,
+      allowBuffered: settings.allowBuffered,
+      writing: writing(settings),
+      electionTimeoutMillis: settings.electionTimeoutMillis,
+      maxLeaseMillis: settings.maxLeaseMillis,
+      maxUnarchivedBytes: settings.maxUnarchivedMib * 1024 * 1024,
+      maxLocalBytes: settings.maxLocalMib && settings.maxLocalMib * 1024 * 1024,
+      logger,
+    }),
+});
 
 async function byFiles(settings: Settings<typeof options>, dir: string, log: Logger) {
   const { listen, join: clusterFile, id } = settings;
@@ -171,19 +185,38 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
     command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
   });
   await waitForAddresses([listenAddress, settings.admin], log);
-  const node = {
+  const place = {
     // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
     ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
     ...splitAddress(listenAddress),
     advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
     tls: security,
   };
-  return { node, nonVoter };
+  const { start } = scribeRole(settings, dir, log);
+  const node = await start(place).catch(async (error: unknown) => {
+    if (nonVoter === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
+    await nonVoter();
+    return await start(place);
+  });
+  return { node, security, ended: node.failed, whyNotReady: () => node.status().notReady, stop: () => node.stop() };
+}
+
+async function byPeers(settings: Settings<typeof options>, dir: string, log: Logger) {
+  const { startByPeers } = await import('../../by-peers.ts');
+  const running = await startByPeers(settings, { scribe: scribeRole(settings, dir, log), worker: null }, log);
+  if (running === null) return null;
+  const { servers, ended } = running;
+  return {
+    node: servers.scribe!,
+    security: servers.security,
+    ended,
+    whyNotReady: () => servers.whyNotReady(),
+    stop: () => servers.stop(),
+  };
 }
 
 export const scribe = defineCommand({
   name: 'scribe',
-  summary: 'keep a copy of the log',
   examples: [
     '--dir data/a',
     '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104',
@@ -197,34 +230,10 @@ export const scribe = defineCommand({
     if (dir === undefined) throw badOption('--dir is needed');
     const log = createLogger('scribe', settings.logLevel);
     const peers = peersIn(settings, ['join', 'id', 'tls', 'insecure']);
-    if (peers !== null && !existsSync(dir))
-      throw badOption(`--dir: there is no directory ${dir}; mount a volume there`);
-    const pod =
-      peers && (await (await import('../../by-peers.ts')).prepareScribe(peers, { ...settings, directory: dir }, log));
-    if (peers !== null && pod === null) return EXIT.done;
-    const { node: own, nonVoter } = pod === null ? await byFiles(settings, dir, log) : { ...pod, nonVoter: null };
-    const security = own.tls;
-    const nodeOptions = {
-      directory: dir,
-      ...own,
-      zone: settings.zone,
-      transport: settings.transport,
-      allowBuffered: settings.allowBuffered,
-      writing: writing(settings),
-      electionTimeoutMillis: settings.electionTimeoutMillis,
-      maxLeaseMillis: settings.maxLeaseMillis,
-      maxUnarchivedBytes: settings.maxUnarchivedMib * 1024 * 1024,
-      maxLocalBytes: settings.maxLocalMib && settings.maxLocalMib * 1024 * 1024,
-      logger: log,
-    };
-    const node = await startNode(nodeOptions, nonVoter);
-    const companion = pod?.accompany(node);
-    const stop = async (): Promise<void> => {
-      companion?.stop();
-      await node.stop();
-    };
+    const running = await (peers === null ? byFiles : byPeers)(settings, dir, log);
+    if (running === null) return EXIT.done;
+    const { node, security, ended, whyNotReady, stop } = running;
     const answers = adminOfScribe(node, security);
-    const whyNotReady = () => companion?.whyNotReady() ?? answers.whyNotReady();
     const starting =
       admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers, whyNotReady });
     const side = starting === null ? null : await orStop(starting, stop);
@@ -237,7 +246,7 @@ export const scribe = defineCommand({
     );
     const transport = describeTransport(links);
     log.info({ scribeId, address: node.address, transport, recovery: node.report }, 'scribe ready');
-    await serve(Promise.race([node.failed, companion?.ended ?? node.failed]), async () => {
+    await serve(ended, async () => {
       await side?.close();
       await stop();
     });

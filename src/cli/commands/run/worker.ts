@@ -3,15 +3,18 @@
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { RespServer } from '../../../apps/kv/server.ts';
+import type { RedisEngine } from '../../../apps/redis/engine.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { periodicJob } from '../../../base/troubles/periodic-job.ts';
-import { splitAddress } from '../../../net/address.ts';
+import type { WorkerPlace, WorkerRole } from '../../../embed/by-peers.ts';
+import { addressOf, hostAndPort, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
+import { advertisedBy } from '../../../net/rpc/server-options.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
 import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfWorker } from '../../../ops/admin/nodes.ts';
@@ -54,13 +57,8 @@ import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '..
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
-const options = {
-  id: identifier({ description: 'Name of this worker, for people; with --peers it makes one up.' }),
-  cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.' }),
-  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.' }),
-  scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
-  listen: address({ description: 'Address for clients and other workers; without certificates a loopback address.' }),
-  advertise,
+/** Those that `node` has too. */
+export const workerOptions = {
   resp: address({ description: 'Address for Redis clients; none without it.' }),
   redisUsers: filePath({
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile; needs --engine.",
@@ -115,13 +113,32 @@ const options = {
   heartbeatMillis,
   leaseMillis: lease('Lease asked of the scribes when it leads'),
   ...placementOptions,
-  ...peerOptions,
-  ...securityOptions,
   reservedDescriptors,
   transport,
   logLevel,
   json,
 };
+
+const options = {
+  id: identifier({ description: 'Name of this worker, for people; with --peers it makes one up.' }),
+  cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.' }),
+  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.' }),
+  scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
+  listen: address({ description: 'Address for clients and other workers; without certificates a loopback address.' }),
+  advertise,
+  ...peerOptions,
+  ...securityOptions,
+  ...workerOptions,
+};
+
+/** A worker that has started, with what runs beside it. */
+interface Running {
+  readonly node: WorkerNode;
+  /** For `serve`. */
+  readonly ended: Promise<unknown>;
+  admin(ports: Parameters<typeof adminOfWorker>[2]): ReturnType<typeof adminOfWorker>;
+  stop(): Promise<void>;
+}
 
 async function contacts(
   settings: Settings<typeof options>,
@@ -138,7 +155,12 @@ async function contacts(
   return { clusterId, scribes };
 }
 
-async function byFiles(settings: Settings<typeof options>, id: string, log: Logger) {
+async function byFiles(
+  settings: Settings<typeof options>,
+  id: string,
+  { start }: WorkerRole,
+  log: Logger,
+): Promise<Running> {
   const { cluster, listen, advertise } = settings;
   if (listen === undefined) throw badOption('--listen is needed');
   const known = await contacts(settings);
@@ -146,7 +168,27 @@ async function byFiles(settings: Settings<typeof options>, id: string, log: Logg
     log,
     command: `scriptorium certificate worker ${id}`,
   });
-  return { known, listen, advertise, security, accompany: () => null };
+  const node = await start({ workerId: id, ...known, ...splitAddress(listen), advertise, tls: security });
+  const following = cluster === undefined ? null : followFile(cluster, node, known);
+  const stop = async (): Promise<void> => {
+    following?.stop();
+    await node.stop();
+  };
+  return { node, ended: node.failed, admin: (ports) => adminOfWorker(node, security, ports), stop };
+}
+
+async function byPeers(
+  settings: Settings<typeof options>,
+  id: string,
+  role: WorkerRole,
+  log: Logger,
+): Promise<Running | null> {
+  const { startByPeers } = await import('../../by-peers.ts');
+  const running = await startByPeers(settings, { scribe: null, worker: { ...role, id } }, log);
+  if (running === null) return null;
+  const { servers, ended } = running;
+  const node = servers.worker!;
+  return { node, ended, admin: (ports) => adminOfWorker(node, servers.security, ports), stop: () => servers.stop() };
 }
 
 const READ_AGAIN_MILLIS = 2000;
@@ -170,7 +212,6 @@ function followFile(
 
 export const worker = defineCommand({
   name: 'worker',
-  summary: 'run the state machine, lead or follow',
   examples: [
     '--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
     '--peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
@@ -178,50 +219,63 @@ export const worker = defineCommand({
   options,
   isServer: true,
   async run(settings) {
-    reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { resp, http, admin, machine, machineOptions } = settings;
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
     if (peers === null && settings.startEmptyBeside.length > 0)
       throw badOption('--start-empty-beside goes with --peers');
-    const byPeers = peers && (await import('../../by-peers.ts'));
-    const id = settings.id ?? byPeers?.newWorkerId();
-    if (id === undefined) throw badOption('--id is needed');
+    const id = settings.id ?? (peers && (await import('../../../embed/by-peers.ts')).newWorkerId());
+    if (id === null) throw badOption('--id is needed');
     if (settings.listen !== undefined && splitAddress(settings.listen).port === 0)
       throw badOption('--listen needs a fixed port: others find this worker by it');
-    if (resp !== undefined && machine !== undefined)
-      throw badOption('--resp serves the key-value store; it does not go with --machine');
-    checkHttpOptions(settings);
-    checkEngineOptions(settings);
-    if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
-    if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
-      throw badOption('--sentinel-name needs --sentinel');
-    if (settings.engine !== undefined && resp === undefined)
-      throw badOption('--engine needs --resp, the address for its clients');
-    if (settings.engine === undefined && settings.redisUsers !== undefined)
-      throw badOption(
-        '--redis-users needs --engine: the key-value store has no users, and admits clients by certificate',
-      );
-    if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
-    const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
-    const stateMachine =
-      machine === undefined
-        ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
-        : { ...(await machineAt('--machine', machine)), ...factoryArgument };
     const log = createLogger(`worker ${id}`, settings.logLevel);
-    const start =
-      peers && byPeers
-        ? await byPeers.prepareWorker(peers, { ...settings, id }, log)
-        : await byFiles(settings, id, log);
-    if (start === null) return EXIT.done;
-    const { known, listen, advertise, security } = start;
+    return await runWorker('worker', settings, log, (role) =>
+      (peers === null ? byFiles : byPeers)(settings, id, role, log),
+    );
+  },
+});
+
+/** Checks the options that depend on the state machine, too. */
+async function machineIn(settings: Settings<typeof workerOptions>) {
+  const { resp, machine, machineOptions } = settings;
+  if (resp !== undefined && machine !== undefined)
+    throw badOption('--resp serves the key-value store; it does not go with --machine');
+  checkHttpOptions(settings);
+  checkEngineOptions(settings);
+  if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
+  if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
+    throw badOption('--sentinel-name needs --sentinel');
+  if (settings.engine !== undefined && resp === undefined)
+    throw badOption('--engine needs --resp, the address for its clients');
+  if (settings.engine === undefined && settings.redisUsers !== undefined)
+    throw badOption(
+      '--redis-users needs --engine: the key-value store has no users, and admits clients by certificate',
+    );
+  if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
+  const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
+  return machine === undefined
+    ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
+    : { ...(await machineAt('--machine', machine)), ...factoryArgument };
+}
+
+/** Serves a worker and its further ports until the process is to end. `launch` finds its cluster; null: told to stop before. */
+export async function runWorker(
+  what: 'worker' | 'node',
+  settings: Settings<typeof workerOptions>,
+  log: Logger,
+  launch: (role: WorkerRole) => Promise<Running | null>,
+) {
+  reserveDescriptors(settings.reservedDescriptors ?? null);
+  const { resp, http, admin, archive, startEmptyBeside } = settings;
+  const stateMachine = await machineIn(settings);
+  let engine = null as RedisEngine | null;
+  const start = async (place: WorkerPlace): Promise<WorkerNode> => {
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
-    await waitForAddresses([listen, resp, http, admin, settings.sentinel], log);
-    const engine =
+    await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, settings.sentinel], log);
+    engine =
       settings.engine === undefined || resp === undefined
         ? null
         : await (await import('../../../apps/redis/engine.ts')).RedisEngine.open({
-            clusterId: known.clusterId,
-            workerAddress: advertise ?? listen,
+            clusterId: place.clusterId,
+            workerAddress: advertisedBy(place),
             server: settings.engine,
             config: settings.engineConfig,
             users: settings.redisUsers,
@@ -230,14 +284,11 @@ export const worker = defineCommand({
             listen: resp,
             sentinel:
               settings.sentinel === undefined ? undefined : { listen: settings.sentinel, name: settings.sentinelName },
-            security,
+            security: place.tls,
             log,
           });
-    const starting = WorkerNode.start({
-      workerId: id,
-      ...known,
-      ...splitAddress(listen),
-      advertise,
+    return await WorkerNode.start({
+      ...place,
       machine: engine ?? stateMachine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
@@ -253,67 +304,69 @@ export const worker = defineCommand({
       spares: settings.spares.length === 0 ? undefined : settings.spares,
       replaceAfterMillis: settings.replaceAfterSeconds * 1000,
       transport: settings.transport,
-      tls: security,
       logger: log,
     });
-    const node = await orStop(starting, async () => await engine?.close());
-    const following = settings.cluster === undefined ? null : followFile(settings.cluster, node, known);
-    const companion = start.accompany(node);
-    let redis: RespServer | null = null;
-    let streams: StreamsServer | null = null;
-    let side: AdminServer | null = null;
-    const stop = async (): Promise<void> => {
-      following?.stop();
-      companion?.stop();
-      await side?.close();
-      await engine?.finish();
-      await redis?.close();
-      await streams?.close();
-      await node.stop();
-      await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
-    };
-    if (resp !== undefined && engine === null)
-      redis = await orStop(
-        (await import('../../../apps/kv/server.ts')).startRespServer({ ...splitAddress(resp), security, worker: node }),
-        stop,
-      );
-    if (http !== undefined)
-      streams = await orStop(
-        (await import('../../../apps/streams/server.ts')).startStreamsServer({
-          ...splitAddress(http),
-          security,
-          tokens: settings.httpTokens,
-          certificate: settings.httpCertificate,
-          transport: settings.transport,
-          service: node,
-          troubles: node.troubles,
-          log,
-        }),
-        stop,
-      );
-    if (admin !== undefined)
-      side = await orStop(
-        startAdminServer({
-          ...splitAddress(admin),
-          security,
-          ...adminOfWorker(node, security, streams === null ? {} : { http: streams }),
-        }),
-        stop,
-      );
-    announce(
-      {
-        id,
-        pid: process.pid,
-        client: node.address,
-        resp: (engine ?? redis)?.address ?? null,
-        http: streams?.address ?? null,
-        admin: side?.address ?? null,
-      },
-      settings.json,
-      `worker ${id} listens on ${node.address}`,
-    );
-    log.info({ address: node.address, transport: describeTransport(node.status().links) }, 'worker ready');
-    await serve(Promise.race([node.failed, companion?.ended ?? node.failed]), stop);
+  };
+  const running = await orStop(launch({ archive, startEmptyBeside, start }), async () => await engine?.close());
+  if (running === null) {
+    await engine?.close();
     return EXIT.done;
-  },
-});
+  }
+  const { node } = running;
+  const { security } = node;
+  const id = node.status().workerId;
+  let redis: RespServer | null = null;
+  let streams: StreamsServer | null = null;
+  let side: AdminServer | null = null;
+  const stop = async (): Promise<void> => {
+    await side?.close();
+    await engine?.finish();
+    await redis?.close();
+    await streams?.close();
+    await running.stop();
+    await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
+  };
+  if (resp !== undefined && engine === null)
+    redis = await orStop(
+      (await import('../../../apps/kv/server.ts')).startRespServer({ ...splitAddress(resp), security, worker: node }),
+      stop,
+    );
+  if (http !== undefined)
+    streams = await orStop(
+      (await import('../../../apps/streams/server.ts')).startStreamsServer({
+        ...splitAddress(http),
+        security,
+        tokens: settings.httpTokens,
+        certificate: settings.httpCertificate,
+        transport: settings.transport,
+        service: node,
+        troubles: node.troubles,
+        log,
+      }),
+      stop,
+    );
+  if (admin !== undefined)
+    side = await orStop(
+      startAdminServer({
+        ...splitAddress(admin),
+        security,
+        ...running.admin(streams === null ? {} : { http: streams }),
+      }),
+      stop,
+    );
+  announce(
+    {
+      id,
+      pid: process.pid,
+      client: node.address,
+      resp: (engine ?? redis)?.address ?? null,
+      http: streams?.address ?? null,
+      admin: side?.address ?? null,
+    },
+    settings.json,
+    `${what} ${id} listens on ${hostAndPort(node.address)}`,
+  );
+  log.info({ address: node.address, transport: describeTransport(node.status().links) }, `${what} ready`);
+  await serve(running.ended, stop);
+  return EXIT.done;
+}

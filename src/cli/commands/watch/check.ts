@@ -25,7 +25,6 @@ function printVerdict({ findings, unknown, cluster }: Verdict): void {
 
 export const check = defineCommand({
   name: 'check',
-  summary: 'say what is wrong with a running cluster, what it costs, and what to do',
   examples: ['--cluster data/cluster.json'],
   options,
   async run(settings) {

@@ -1,6 +1,6 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
 import { type InspectReport, inspectDirectory } from '../../../storage/journal-tools.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG, DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
@@ -14,6 +14,8 @@ const options = {
 
 /** What the logs of a scribe are for. */
 const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : "not a cluster's"})`;
+const sizeOf = ({ bytes, checkpointBytes }: InspectReport['logs'][number]): string =>
+  formatBytes(bytes) + (checkpointBytes === undefined ? '' : `, and a checkpoint of ${formatBytes(checkpointBytes)}`);
 const MAX_LOGS = 20;
 
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
@@ -36,9 +38,10 @@ function describeDamagedBlocks(
   return `${counted}, repaired: no log needs what cannot be read of them`;
 }
 
-export function describeVerdict({ verdict, failure, report, damage }: InspectReport): string {
+export function describeVerdict({ identity, verdict, failure, report, damage }: InspectReport): string {
+  const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' that other scribes have';
   const blocks = report.damagedBlocks === 0 ? '' : `, ${describeDamagedBlocks(report, damage.length > 0)}`;
-  const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches that other scribes have`}`;
+  const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches${elsewhere}`}`;
   if (verdict === 'clean') return `clean${damaged}`;
   if (verdict === 'torn')
     return `torn: ${report.tornBytes} bytes after the end were never acknowledged and would be dropped${damaged}`;
@@ -62,14 +65,20 @@ function printFound(found: InspectReport): void {
   if (logs.length > 0) {
     const logRows = logs
       .slice(0, MAX_LOGS)
-      .map((it) => [nameOf(it.sublog), it.logStart.index, it.tail.index, formatBytes(it.bytes)]);
+      .map((it) => [nameOf(it.sublog), it.logStart.index, it.tail.index, sizeOf(it)]);
     print(`\n${formatTable([['log', 'after entry', 'to entry', 'size'], ...logRows])}`);
     if (logs.length > MAX_LOGS) print(`and ${formatCount(logs.length - MAX_LOGS)} more logs`);
   }
   const segmentRows = segments.map((it) => [it.name, it.segmentBytes, new Date(it.createdMillis).toISOString()]);
   print(`\n${formatTable([['segment', 'bytes', 'created'], ...segmentRows])}`);
   if (damage.length > 0) {
-    const damageRows = damage.map((it) => [it.sublog, it.from, it.to, it.segment ?? 'nowhere', it.offset ?? '']);
+    const damageRows = damage.map((it) => [
+      it.inCheckpoint ? `${it.sublog} (checkpoint)` : it.sublog,
+      it.from,
+      it.to,
+      it.segment ?? 'nowhere',
+      it.offset ?? '',
+    ]);
     print(`\n${formatTable([['damaged: sublog', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
   }
   if (blocks.length === 0) return;
@@ -86,7 +95,6 @@ function printFound(found: InspectReport): void {
 
 export const inspect = defineCommand({
   name: 'inspect',
-  summary: "show what a scribe's directory holds",
   examples: ['--dir data/a'],
   options,
   async run(settings) {

@@ -79,15 +79,15 @@ const serversIn = ({ scribes, workers }: ClusterStatus) => [
   ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
 ];
 
-/** Says which library serves the links of which servers. */
+/** Says which library serves the links of which servers. Advice on a faster one is left to `bench`. */
 function describeLinks(status: ClusterStatus): string[] {
   const ids = new Map<string, string[]>();
   for (const { id, links } of serversIn(status)) {
     if (links === null) continue;
-    const transport = describeTransport(links);
+    const transport = describeTransport({ ...links, uwsUnavailableReason: null });
     ids.set(transport, [...(ids.get(transport) ?? []), id]);
   }
-  return [...ids].map(([transport, served]) => `links of ${served.join(', ')}: ${transport}`);
+  return [...ids].map(([transport, served]) => `links of ${[...new Set(served)].join(', ')}: ${transport}`);
 }
 
 /** Says in how many days the certificates of which servers end, by the clocks of these servers. The first to end comes first. */
@@ -100,7 +100,7 @@ function describeCertificates(status: ClusterStatus): string[] {
   }
   return [...ids]
     .toSorted(([one], [other]) => one - other)
-    .map(([days, holders]) => `certificates of ${holders.join(', ')}: ${daysLeft(days)}`);
+    .map(([days, holders]) => `certificates of ${[...new Set(holders)].join(', ')}: ${daysLeft(days)}`);
 }
 
 /** Names the servers whose settings `tune` has changed. */
@@ -186,7 +186,6 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
 
 export const status = defineCommand({
   name: 'status',
-  summary: 'show what the servers of a running cluster say',
   examples: ['--cluster data/cluster.json', '--scribes 127.0.0.1:7101,127.0.0.1:7102 --json'],
   options,
   async run(settings) {

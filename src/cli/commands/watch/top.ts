@@ -86,7 +86,6 @@ function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): st
 
 export const top = defineCommand({
   name: 'top',
-  summary: 'watch a running cluster: leader, scribes, writes, and what happened',
   examples: ['--cluster data/cluster.json'],
   options,
   async run(settings) {

@@ -67,7 +67,6 @@ async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<
 
 export const verify = defineCommand({
   name: 'verify',
-  summary: 'check a directory, or compare the logs of a running cluster',
   examples: ['--dir data/a', '--cluster data/cluster.json'],
   options,
   async run({ dir, cluster, tls: directory, json: asJson }) {

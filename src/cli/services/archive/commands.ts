@@ -19,16 +19,13 @@ import {
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
-import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
 
-const ARCHIVE_PARENT: ParentCommand = {
-  name: 'archive',
-  summary: 'keep the history outside the cluster, and check it',
-};
+const parent = 'archive';
 
 const CHANGE_MILLIS = 30_000;
 /** So long the first upload is waited for. A large snapshot takes longer, and `status` tells of it. */
@@ -59,7 +56,7 @@ async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus):
 }
 
 const set = defineCommand({
-  parent: ARCHIVE_PARENT,
+  parent,
   name: 'set',
   summary: 'turn the archive on, or change the settings that are named; exit 5 if the leader cannot write there',
   examples: [
@@ -98,7 +95,7 @@ const set = defineCommand({
 });
 
 const off = defineCommand({
-  parent: ARCHIVE_PARENT,
+  parent,
   name: 'off',
   summary: 'stop archiving; what is in the store stays there',
   examples: ['--cluster data/cluster.json'],
@@ -115,7 +112,7 @@ const off = defineCommand({
 });
 
 const key = defineCommand({
-  parent: ARCHIVE_PARENT,
+  parent,
   name: 'key',
   summary: 'write a new key for --archive-key into a new file',
   examples: ['archive.key'],
@@ -155,7 +152,7 @@ function describe({ url, isWhole, spans, holes, faults, checked }: Verified): st
 }
 
 const verify = defineCommand({
-  parent: ARCHIVE_PARENT,
+  parent,
   name: 'verify',
   summary: 'read all of an archive, and show what can be restored; exit 5 for a hole or damage',
   examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],

@@ -8,7 +8,7 @@ import { NAME } from '../../../apps/logs/format/operations.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { defineCommand, type ParentCommand } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, integer, type Settings, text, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
@@ -87,7 +87,7 @@ function* batchesOf(records: Iterable<Uint8Array>): Generator<Uint8Array[], void
   }
 }
 
-const parent: ParentCommand = { name: 'log', summary: 'append to named logs, read, follow, list or trim them' };
+const parent = 'log';
 
 const logName = text({
   placeholder: 'name',
@@ -340,7 +340,6 @@ const retry = defineCommand({
 
 export const release = defineCommand({
   name: 'release',
-  summary: 'let records expire and timers fire in a cluster that was restored with --hold',
   examples: ['--cluster restored/cluster.json'],
   options: { ...clusterContacts, json },
   run: (settings) =>

@@ -10,7 +10,7 @@ import { newestSnapshot } from '../../../ops/operator/archive/export.ts';
 import { withArchive } from '../../../ops/operator/archive/open.ts';
 import { describePoint } from '../../../ops/operator/archive/wording.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
-import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, filePath, integer, outputPath, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
@@ -18,10 +18,7 @@ import { note, print, printable, printJson, progressLine } from '../../output.ts
 import { archiveKey, archiveSource } from '../archive/options.ts';
 import { engineOptions } from './options.ts';
 
-const parent: ParentCommand = {
-  name: 'redis',
-  summary: 'move data into a cluster with the Redis engine, or out of it',
-};
+const parent = 'redis';
 
 const PROGRESS_MILLIS = 1000;
 

@@ -3,12 +3,12 @@ import { existsSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { formatTokenFile, newToken, readTokenFile, type TokenEntry } from '../../../apps/streams/http/token-file.ts';
 import { OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
-import { type Command, defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, identifier, list } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
-const parent: ParentCommand = { name: 'token', summary: 'add, list or remove the tokens of the HTTP port' };
+const parent = 'token';
 
 const file = filePath({ description: 'Token file, as workers get it with --http-tokens.' });
 const name = identifier({ description: 'Name of the token, for people.' });

@@ -54,7 +54,6 @@ function kindOf(machine: MachineDescription, settings: Settings<typeof options>)
 
 export const call = defineCommand({
   name: 'call',
-  summary: 'run a command or query of a typed state machine',
   examples: [`hold '{"seat":"A1","user":"ann"}' --idempotency-key order-7`, 'view --watch'],
   operands: ['handler'],
   optionalOperand: 'input',

@@ -40,7 +40,6 @@ function describe(heading: string, { from, to, groups, calls }: RollbackReport):
 
 export const rollback = defineCommand({
   name: 'rollback',
-  summary: 'take a typed state machine back to before a migration',
   examples: ['1 --dry-run', '1 --accept-losses'],
   operands: ['to'],
   options,

@@ -19,7 +19,6 @@ const ABRIDGED = 'parts that end with "… more" are cut short; give their path 
 
 export const state = defineCommand({
   name: 'state',
-  summary: 'print the live state of a typed state machine, or a part of it',
   examples: ['accounts.ada', 'accounts --offset 100 --limit 20'],
   optionalOperand: 'path',
   options: {

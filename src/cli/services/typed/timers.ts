@@ -3,7 +3,7 @@
 import { type FailedTimer, failedTimersOf } from '../../../apps/typed/client/failed-timers.ts';
 import { SKIPPED } from '../../../apps/typed/timers/format.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { defineCommand, EXIT, type ParentCommand } from '../../command.ts';
+import { defineCommand, EXIT } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, integer, toggle } from '../../options/options.ts';
 import { note, print, printAll } from '../../output.ts';
@@ -14,7 +14,7 @@ const NOT_TYPED = 'which was not made by defineMachine: nothing was done';
 const DEADLINE = { deadlineMillis: DEADLINE_MILLIS };
 const BATCH = 200;
 
-const parent: ParentCommand = { name: 'timers', summary: 'see timers that have thrown, and fire them again' };
+const parent = 'timers';
 
 const failed = defineCommand({
   parent,

@@ -1,11 +1,12 @@
 /**
  * Chooses what serves links. Those between workers and scribes are native. For the others, uWebSockets.js is faster than
  * `ws`, but it is only a server, does not tell whose certificate a client has, and gives no connection away. So `ws` dials,
- * and also listens where there are certificates, and at a scribe with native links.
+ * and also listens where there are certificates, on a shared port, and at a scribe with native links.
  */
 import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
+import type { PortShare } from '../../shared-port.ts';
 import { NativeFramings } from './native-framing.ts';
 import type { DialOptions, Listener, ListenOptions, Transport } from './transport.ts';
 import { listenUws } from './uws.ts';
@@ -37,6 +38,7 @@ export async function selectTransport(
   choice: TransportChoice,
   security: Security = LOOPBACK_ONLY,
   server?: 'scribe' | 'worker',
+  share?: PortShare,
 ): Promise<Transport> {
   const { credentials } = security;
   if (choice === 'uws' && credentials !== null)
@@ -46,13 +48,14 @@ export async function selectTransport(
     );
   const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
   const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;
-  const parts = { security, native, accepting: server === 'scribe' ? native : null, nativeUnavailableReason };
-  const needsNode = choice === 'ws' || credentials !== null || parts.accepting !== null;
+  const parts = { security, share, native, accepting: server === 'scribe' ? native : null, nativeUnavailableReason };
+  const needsNode = choice === 'ws' || credentials !== null || parts.accepting !== null || share !== undefined;
   return new WebSocketTransport(parts, needsNode ? null : await tryUws(choice));
 }
 
 interface Parts {
   readonly security: Security;
+  readonly share: PortShare | undefined;
   readonly native: NativeFramings | null;
   /** The same, if accepted links may be native too. */
   readonly accepting: NativeFramings | null;
@@ -64,6 +67,7 @@ class WebSocketTransport implements Transport {
   readonly uwsUnavailableReason?: string;
   readonly nativeLinks?: NativeLinks;
   readonly acceptsNative: boolean;
+  readonly sharesPort: boolean;
   readonly nativeUnavailableReason?: string;
   readonly #parts: Parts;
   readonly #uws: Uws | null;
@@ -74,14 +78,15 @@ class WebSocketTransport implements Transport {
     this.#uws = library instanceof Error ? null : library;
     this.name = this.#uws !== null ? 'uws' : parts.security.credentials === null ? 'ws' : 'tls';
     this.acceptsNative = parts.accepting !== null;
+    this.sharesPort = parts.share !== undefined;
     if (library instanceof Error) this.uwsUnavailableReason = whyNotLoaded(library);
     if (parts.native !== null) this.nativeLinks = parts.native.links;
     if (parts.nativeUnavailableReason !== null) this.nativeUnavailableReason = parts.nativeUnavailableReason;
   }
 
   listen(options: ListenOptions): Promise<Listener> {
-    const { security, accepting } = this.#parts;
-    return this.#uws === null ? listenWs(options, security, accepting) : listenUws(this.#uws, options);
+    const { security, accepting, share } = this.#parts;
+    return this.#uws === null ? listenWs(options, security, accepting, share) : listenUws(this.#uws, options);
   }
 
   dial(options: DialOptions): () => void {

@@ -82,7 +82,7 @@ export interface Listener {
 }
 
 export interface DialOptions {
-  /** The address to dial, as `host:port`. */
+  /** The address to dial, as `host:port` or `host:port/worker`. */
   readonly address: string;
   readonly maxFrameBytes: number;
   readonly maxOutboxBytes: number;
@@ -101,6 +101,8 @@ export interface Transport {
   readonly nativeLinks?: NativeLinks;
   /** True if any caller may ask for a native link, which takes two descriptors. */
   readonly acceptsNative?: boolean;
+  /** True if another server listens on the same port, and needs half of its descriptors. */
+  readonly sharesPort?: boolean;
   /** Why a server has no native links. */
   readonly nativeUnavailableReason?: string;
   /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */

@@ -5,6 +5,8 @@
 import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { randomHex } from '../../../base/random.ts';
+import { hostAndPort, namesWorker } from '../../address.ts';
+import { WORKER_HEADER } from '../../first-bytes.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
@@ -64,7 +66,8 @@ export const newKey = (): string => Buffer.from(randomHex(16), 'hex').toString('
 export const upgradeRequest = (address: string, key: string, isNative: boolean): string =>
   message(
     'GET / HTTP/1.1',
-    `Host: ${printable(address)}`,
+    `Host: ${printable(hostAndPort(address))}`,
+    ...(namesWorker(address) ? [WORKER_HEADER] : []),
     ...UPGRADE,
     `Sec-WebSocket-Key: ${key}`,
     'Sec-WebSocket-Version: 13',

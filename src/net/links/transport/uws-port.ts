@@ -7,6 +7,7 @@ import { hasDescriptors } from './uws-limiter.ts';
 
 export type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 
+/** The module uWebSockets.js, which is optional. */
 export type Uws = typeof import('uWebSockets.js');
 
 /** In a variable, so that a bundler does not look for this optional, native package. */

@@ -6,11 +6,13 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { splitAddress } from '../../address.ts';
+import { namesWorker, splitAddress } from '../../address.ts';
+import { WORKER_PROTOCOL } from '../../first-bytes.ts';
 import { endGently } from '../../lingering-close.ts';
 import { lookup } from '../../name-lookup.ts';
 import { openPort, type Port } from '../../port.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
+import type { PortShare } from '../../shared-port.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { explainTls, isAboutCertificates } from '../../tls/explain.ts';
@@ -48,13 +50,29 @@ export interface Dialling {
   readonly timeoutMillis?: number;
 }
 
-function connectTo(address: string, credentials: Credentials | null, isNative: boolean): Stream {
+export function openStream(address: string, credentials: Credentials | null, isNative: boolean): Stream {
   const { host, port } = splitAddress(address);
   if (credentials === null) return connect({ host, port, lookup });
   const named = isIP(host) === 0 ? { servername: host } : null;
+  // A worker accepts no native links, so it need not hear of that offer.
+  const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative)
-    return new NativeTlsSocket(connect({ host, port, lookup }), credentials.settings, named?.servername ?? '');
-  return connectTls({ host, port, lookup, ...named, secureContext: credentials.context, checkServerIdentity: anyHost });
+    return new NativeTlsSocket(
+      connect({ host, port, lookup }),
+      credentials.settings,
+      named?.servername ?? '',
+      protocol,
+    );
+  const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };
+  return connectTls({
+    host,
+    port,
+    lookup,
+    ...named,
+    ...offer,
+    secureContext: credentials.context,
+    checkServerIdentity: anyHost,
+  });
 }
 
 /**
@@ -74,7 +92,7 @@ function framingOf(
 
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  const socket = connectTo(options.address, credentials, native !== null);
+  const socket = openStream(options.address, credentials, native !== null);
   const key = newKey();
   let link: SocketLink | undefined;
   let failure: DialFailure | undefined;
@@ -117,6 +135,7 @@ export async function listenWs(
   options: ListenOptions,
   security: Security = LOOPBACK_ONLY,
   native: NativeFramings | null = null,
+  share?: PortShare,
 ): Promise<Listener> {
   const links = new Set<Link>();
   const { maxFrameBytes, maxOutboxBytes } = options;
@@ -158,6 +177,7 @@ export async function listenWs(
   const port = await openPort({
     host: options.host,
     port: options.port,
+    share,
     security,
     capacity: options.maxConnections ?? Number.POSITIVE_INFINITY,
     hasLoginTimeout: true,

@@ -6,13 +6,14 @@
  * The thread dies when its heap is full, and the whole process when its container is. The nearer of the two is shown.
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
-import { resourceLimits } from 'node:worker_threads';
+import { getEnvironmentData, resourceLimits } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.ts';
 import { FULL_SHARE } from '../../../core/limits.ts';
 import type { MemoryUse } from '../../../core/types.ts';
+import type { Program } from '../code.ts';
 import { collectGarbage } from './collect-garbage.ts';
 import type { MemoryGauge } from './memory-gauge.ts';
-import { limitBytes, ProcessNeed, type ProcessReading, residentBytes } from './process-memory.ts';
+import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PROCESS } from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** Even a small task counts as this many bytes of commands. */
@@ -69,6 +70,12 @@ export class MemoryMeter {
     this.#ofProcess = { share: 0, limitBytes: system.limitBytes() };
     this.#gauge = gauge;
     this.#need = new ProcessNeed(this.#readProcess());
+  }
+
+  /** The memory of an application's threads cannot be told from native state, so it counts twice only for code that can have any. */
+  runs(program: Program): void {
+    const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
+    this.#need.hasNativeState = isNative || getEnvironmentData(SHARES_PROCESS) !== true;
   }
 
   /**

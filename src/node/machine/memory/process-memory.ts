@@ -4,6 +4,9 @@ import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 
+/** The key of `setEnvironmentData` by which the thread of a worker says that an application has other threads in this process. */
+export const SHARES_PROCESS = 'scriptorium:shares-process';
+
 /** Returns the text of a file; empty if it cannot be read. */
 type Read = (file: string) => string;
 
@@ -73,6 +76,8 @@ export class ProcessNeed {
   /** These two do not grow while a copy exists, whose memory cannot be told from the rest. They shrink if they held garbage. */
   #otherBytes: number;
   #nativeBytes = 0;
+  /** False if what no JavaScript accounts for cannot be the state's. */
+  hasNativeState = true;
 
   constructor({ residentBytes, threadBytes, hostBytes }: ProcessReading) {
     this.#otherBytes = residentBytes - threadBytes;
@@ -82,7 +87,7 @@ export class ProcessNeed {
   /** `isCopied`: whether second copies are ever made of this state. */
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
     const otherBytes = residentBytes - threadBytes;
-    const nativeBytes = Math.max(0, otherBytes - hostBytes - this.#baseBytes);
+    const nativeBytes = this.hasNativeState ? Math.max(0, otherBytes - hostBytes - this.#baseBytes) : 0;
     this.#otherBytes = hasCopy ? Math.min(this.#otherBytes, otherBytes) : otherBytes;
     this.#nativeBytes = hasCopy ? Math.min(this.#nativeBytes, nativeBytes) : nativeBytes;
     if (!isCopied) return residentBytes;

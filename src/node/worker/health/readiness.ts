@@ -8,6 +8,9 @@ import type { ClusterView } from './cluster-view.ts';
 const POLL_MILLIS = 500;
 /** A worker is not ready if a log entry stays uncommitted or unapplied for this many checks, one every half second. */
 const POLLS_ALLOWED = 4;
+/** Servers start one after the other, and then hold an election. For so many checks, that is no outage. */
+const STARTING_POLLS = 60;
+const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 
 export type Standing = ClusterView & {
   readonly applied: number;
@@ -78,21 +81,30 @@ class OutageLog {
   /** The last reported leader. A restarted worker counts as a new leader, so its incarnation is stored. */
   readonly #leader = new Debounce<string | null>(null);
   #leaderBefore: string | null = null;
+  #polls = 0;
+  #hasServed = false;
 
   constructor(log: Logger) {
     this.#log = log;
   }
 
   poll(clusterView: ClusterView, now: number): void {
-    this.#checkScribes(clusterView, now);
-    this.#checkAvailability(clusterView, now);
+    const { unavailableReason, leader } = clusterView;
+    const isEarly = ++this.#polls <= STARTING_POLLS;
+    this.#hasServed ||= leader !== null && unavailableReason === null;
+    this.#checkScribes(clusterView, now, isEarly);
+    if (this.#hasServed || !isEarly || !WHILE_STARTING.includes(unavailableReason?.code))
+      this.#checkAvailability(clusterView, now);
     this.#checkLeader(clusterView, now);
   }
 
-  #checkScribes({ scribes }: ClusterView, now: number): void {
-    // Forget removed scribes: their loss is not an outage.
+  #checkScribes({ scribes }: ClusterView, now: number, isEarly: boolean): void {
+    // Neither is it an outage that a scribe was removed, nor that it has not started yet.
+    const expected = scribes.filter(
+      ({ storageUuid, isReached }) => isReached || !isEarly || this.#scribes.has(storageUuid),
+    );
     this.#scribes = new Map(
-      scribes.map(({ storageUuid: uuid }) => [uuid, this.#scribes.get(uuid) ?? new Debounce(true)]),
+      expected.map(({ storageUuid: uuid }) => [uuid, this.#scribes.get(uuid) ?? new Debounce(true)]),
     );
     const reached = `${scribes.filter(({ isReached }) => isReached).length} of ${scribes.length}`;
     for (const { scribeId, storageUuid, address, isReached } of scribes) {

@@ -1,10 +1,11 @@
 /** Puts together what `status` shows of a worker. Changes nothing. */
 import { basename } from 'node:path';
+import type { Trouble } from '../../../base/troubles/troubles.ts';
 import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
 import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import { servicesStatus, troublesOf } from '../../../net/status/services.ts';
+import { type ServicesStatus, servicesStatus, troublesOf } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
 import type { WorkerDriver } from '../driver.ts';
@@ -39,7 +40,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
-    troubles: [...options.troubles.list(), ...troublesOf(services), ...(access.security?.credentials?.troubles ?? [])],
+    troubles: allTroubles(options, services),
     memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.host.isNamed === true ? current.host.digests : [],
@@ -72,6 +73,24 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     stages: metrics.stages.histograms(),
     history: metrics.history.status(),
     host: hostStatus(access.security),
+  };
+}
+
+type TroubleSources = Pick<WorkerIncarnationOptions, 'troubles' | 'access'>;
+
+const allTroubles = ({ troubles, access }: TroubleSources, services: ServicesStatus): readonly Trouble[] => [
+  ...troubles.list(),
+  ...troublesOf(services),
+  ...(access.security?.credentials?.troubles ?? []),
+];
+
+/** The part of the status that is cheap enough to be read at every change. */
+export function summaryOf(sources: TroubleSources, current: Incarnation | null) {
+  const driver = current?.driver?.isStopped === false ? current.driver : null;
+  return {
+    clusterView: driver?.clusterView,
+    configuration: driver?.core.configuration.configuration,
+    troubles: allTroubles(sources, servicesStatus(current?.jobs?.services.statuses() ?? [])),
   };
 }
 

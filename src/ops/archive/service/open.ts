@@ -7,13 +7,14 @@ import { Archive, type Guard } from '../archive.ts';
 import type { ArchiveKey } from '../format/key.ts';
 import { readKeyFile } from '../key-file.ts';
 import { checkStoreUrl, openStore } from '../store/open.ts';
+import { checkSdkFor } from '../store/s3-sdk.ts';
 import type { ArchiveStatus } from './status.ts';
 
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
   /**
    * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
-   * archive. From then on the log decides, and `scriptorium archive set` changes it.
+   * archive. From then on the log decides, and `scriptorium archive set` changes it. A bucket needs the package `@aws-sdk/client-s3`.
    * @defaultValue what the log says
    */
   readonly url?: string | undefined;
@@ -64,6 +65,7 @@ export async function readArchiveOptions({
   const checked = checkStoreUrl(url);
   if (Buffer.byteLength(checked) > MAX_URL_BYTES)
     throw new ScriptoriumError('BAD_OPTION', `the archive's URL has more than ${MAX_URL_BYTES} bytes`);
+  await checkSdkFor(checked);
   const wanted = {
     url: checked,
     ...(key && { keyId: key.id }),

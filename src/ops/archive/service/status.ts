@@ -15,13 +15,15 @@ import {
 
 /** What this leader has found by reading the archive back. */
 export interface ScrubFigures {
-  /** How often it has read an object whole and found it good, and how often it has written one again. */
+  /** How often it has read an object whole and found it good. */
   readonly passed: number;
+  /** How often it has written an object again. */
   readonly mended: number;
-  /** Objects that it cannot mend. A hole in the log counts as one. */
+  /** Objects that are damaged, and that it cannot mend. */
   readonly damaged: number;
+  /** Objects that are gone, and that it cannot mend. A hole in the log counts as one. */
   readonly missing: number;
-  /** The packs among them that are in use, and of which no scribe has a whole copy either. */
+  /** The damaged or missing packs that are in use, and of which no scribe has a whole copy either. */
   readonly lostPacks: number;
   /** What is wrong with one of them; null if there is none. */
   readonly fault: string | null;

@@ -1,9 +1,9 @@
 /** A bucket as a store. It uses only the four requests that every S3 server has: put, get, list and delete of one object. */
 import type { Readable } from 'node:stream';
-import type * as Sdk from '@aws-sdk/client-s3';
 import { pause } from '../../../base/clock.ts';
 import { random } from '../../../base/random.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
+import { type GetObjectCommandOutput, loadSdk, type S3Client, type Sdk } from './s3-sdk.ts';
 import type { ByteRange, Store, StoredObject, StoreOptions } from './store.ts';
 
 const DEFAULT_REGION = 'us-east-1';
@@ -15,8 +15,8 @@ const FORBIDDEN = 403;
 const RANGE_NOT_SATISFIABLE = 416;
 
 interface Connection {
-  readonly sdk: typeof Sdk;
-  readonly client: Sdk.S3Client;
+  readonly sdk: Sdk;
+  readonly client: S3Client;
 }
 
 type Attempt<T> = (connection: Connection, deadline: Deadline) => Promise<T>;
@@ -174,11 +174,8 @@ function withRemedy(error: unknown): unknown {
   return new Error(`${name}: the credentials are missing or wrong; check ${variables}`, { cause: error });
 }
 
-/** The client takes long to load and much memory, so only a process that uses a bucket loads it. */
 async function connect(): Promise<Connection> {
-  // It warns of what its later versions will need, but this package fixes its version.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
-  const sdk = await import('@aws-sdk/client-s3');
+  const sdk = await loadSdk('STORE_FAILED');
   const { config } = new sdk.S3Client();
   // From the environment or the profile, by the rules that all tools of AWS share.
   const endpoint = await config.serviceConfiguredEndpoint?.();
@@ -196,7 +193,7 @@ async function connect(): Promise<Connection> {
   return { sdk, client };
 }
 
-async function readBody(answer: Sdk.GetObjectCommandOutput, range: ByteRange, deadline: Deadline): Promise<Uint8Array> {
+async function readBody(answer: GetObjectCommandOutput, range: ByteRange, deadline: Deadline): Promise<Uint8Array> {
   const body = answer.Body as Readable;
   const destroy = (): void => void body.destroy();
   deadline.signal.addEventListener('abort', destroy);

@@ -22,10 +22,13 @@ import type { Archive } from '../../archive/archive.ts';
 
 /** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
+  /** Its position in the log. Pass the next index as `from` to go on after it. */
   readonly index: number;
+  /** The term of the leader that appended it. */
   readonly term: number;
   /** The leader's timestamp in milliseconds since 1970. It never decreases. */
   readonly timestampMillis: number;
+  /** The bytes that were proposed. */
   readonly command: Uint8Array;
   /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
   readonly body?: PackRange | undefined;
@@ -33,7 +36,9 @@ export interface CommittedCommand {
 
 /** The state after the entry `index`. It stands for all commands up to there. */
 export interface CommittedSnapshot {
+  /** The last entry that the state includes. */
   readonly index: number;
+  /** The term of that entry. */
   readonly term: number;
   /** The timestamp of the entry `index`. */
   readonly timestampMillis: number;
@@ -102,16 +107,7 @@ const RETRY_MILLIS = 200;
 /** A snapshot may be dropped between being listed and being read, and a connection may break. */
 const ATTEMPTS = 3;
 
-/**
- * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
- * scribes, and from the cluster's archive what they have dropped, so it costs the workers nothing.
- * To go on later, remember the last index and ask from the next one.
- * @example
- *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
- *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
- * @throws RANGE_GONE if commands that are wanted have been dropped, or a restore has lost the entry before `from`; UNREACHABLE,
- * CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
- */
+/** Documented where it is exported, in src/on-demand.ts. */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);

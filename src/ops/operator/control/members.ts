@@ -5,6 +5,7 @@ import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../b
 import { archivesTo, decidesBy, isStable, type MembershipChange, withAddress } from '../../../core/membership.ts';
 import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
 import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import { hostAndPort, namesWorker, workerAt } from '../../../net/address.ts';
 import {
   type Asked,
   askEach,
@@ -47,13 +48,18 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
   const { scribes, workers } = contacts;
   const end = systemClock.now() + timeoutMillis;
   for (;;) {
-    const told = await askEach([...scribes, ...workers], contacts);
+    const told = await askEach([...scribes, ...workers.map(workerAt)], contacts);
     checkAdmitted(told);
-    const addresses = new Set([...told.flatMap(({ status }) => status?.leader?.address ?? []), ...workers]);
+    const addresses = new Set(
+      [...told.flatMap(({ status }) => status?.leader?.address ?? []), ...workers].map(workerAt),
+    );
     const asked = await askEach([...addresses], contacts);
     const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
     const at = asked.find(({ status }) => status === leader);
-    if (leader !== null && at !== undefined) return { address: at.address, status: leader };
+    if (leader !== null && at !== undefined) {
+      const sharesPort = namesWorker(leader.leader?.address ?? '');
+      return { address: sharesPort ? at.address : hostAndPort(at.address), status: leader };
+    }
     if (systemClock.now() >= end) throw refusalAmong(asked) ?? nobodyLeads(told);
     await pause(POLL_MILLIS);
   }
@@ -66,7 +72,10 @@ function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
         'no worker leads: start a worker, and see that a vote quorum of the scribes runs, a majority if no other is configured',
       )
     : (refusalAmong(asked) ??
-        new ScriptoriumError('UNREACHABLE', `nobody answers at ${asked.map(({ address }) => address).join(', ')}`));
+        new ScriptoriumError(
+          'UNREACHABLE',
+          `nobody answers at ${asked.map(({ address }) => hostAndPort(address)).join(', ')}`,
+        ));
 }
 
 /**

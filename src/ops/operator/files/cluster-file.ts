@@ -28,10 +28,13 @@ import { createFile, makeDirectory, replaceFile } from './directories.ts';
 
 /** The id and the first scribes of a cluster: what every server and every operator starts from. */
 export interface ClusterFile {
+  /** The version of the file's format. */
   readonly schema: 1;
+  /** 32 hex digits. Servers refuse the peers of any other cluster. */
   readonly clusterId: string;
   /** When the cluster was created, in milliseconds since 1970, by the clock of the machine that did it. */
   readonly createdMillis: number;
+  /** The first members. Later changes are in the log. */
   readonly scribes: readonly ScribeMember[];
   /** Initial quorum sizes. If absent, every quorum is a majority. */
   readonly quorums?: Quorums;
@@ -45,14 +48,19 @@ export interface ClusterFile {
 
 /** The log that this cluster was recovered from: the old cluster's id, the disk's uuid, and the last copied entry. */
 export interface RecoveredFrom {
+  /** The id of the old cluster. */
   readonly clusterId: string;
+  /** The disk whose log was copied. */
   readonly storageUuid: StorageUuid;
+  /** The last entry that was copied. */
   readonly tail: EntryId;
 }
 
 /** The history that this cluster began with: the old cluster's id, and the last entry that was taken over. */
 export interface RestoredFrom {
+  /** The id of the old cluster. */
   readonly clusterId: string;
+  /** The last entry that was taken over. */
   readonly id: EntryId;
   /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
   readonly skipped?: readonly number[];
@@ -169,9 +177,8 @@ export async function formatNonVoter(
 }
 
 /**
- * Formats `directory` for one of the first scribes of a cluster. Do it once: a scribe that has lost its disk must be
- * replaced with `changeMembers`, not formatted again.
- * @example await formatScribe(cluster, 'a', './data/a');
+ * Formats `directory` for one of the first scribes of a cluster. The caller must know that this scribe has never run, or
+ * a blank disk would vote in its name (R26). So this is no part of the public API.
  * @throws NOT_EMPTY, because nothing is ever formatted over; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
  */
 export async function formatScribe(

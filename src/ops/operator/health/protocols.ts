@@ -30,6 +30,6 @@ export function describeVersions(facts: Facts): readonly string[] {
     ids.set(version, [...(ids.get(version) ?? []), idOf(server)]);
   }
   const newest = Math.max(...servers.map(({ host }) => host.protocol));
-  const lines = [...ids].map(([version, names]) => `version of ${names.join(', ')}: ${version}`);
+  const lines = [...ids].map(([version, names]) => `version of ${[...new Set(names)].join(', ')}: ${version}`);
   return newest > PROTOCOL_MIN ? [...lines, goingBack(facts, newest)] : lines;
 }

@@ -21,7 +21,11 @@ function checkLayout(facts: Facts): readonly Found[] {
   if (zone !== null && others.length === 0 && unreachableWorkers.length === 0)
     found.push({ code: 'zone-holds-workers', where: CLUSTER, what: `all workers are in zone ${zone}` });
   if (unlabelled.length > 0)
-    found.push({ code: 'no-zone', where: CLUSTER, what: `no zone is set for ${unlabelled.map(idOf).join(', ')}` });
+    found.push({
+      code: 'no-zone',
+      where: CLUSTER,
+      what: `no zone is set for ${[...new Set(unlabelled.map(idOf))].join(', ')}`,
+    });
   return found;
 }
 

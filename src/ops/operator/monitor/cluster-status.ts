@@ -3,6 +3,7 @@ import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
 import { isCommitQuorum, membersOf } from '../../../core/quorum.ts';
 import type { ScribeMember } from '../../../core/types.ts';
+import { hostAndPort, workerAt } from '../../../net/address.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import {
   ANYBODY,
@@ -90,6 +91,7 @@ export class ClusterWatch {
   /** Questions without an answer yet, by address: a server that hangs is asked once. */
   readonly #asked = new Map<string, Promise<Answer>>();
   readonly #clocks = new WeakMap<Status, ClockReading>();
+  readonly #onSharedPorts = new WeakSet<Status>();
 
   /** `timeoutMillis`: how long to wait for each server. Without it, 4 s. */
   constructor(timeoutMillis = Number.POSITIVE_INFINITY) {
@@ -105,9 +107,15 @@ export class ClusterWatch {
     };
     const statuses = (): (ScribeStatus | WorkerStatus)[] =>
       [...answers.values()].flatMap((answer) => ('why' in answer ? [] : answer));
-    await ask([...listed, ...named]);
+    const askWorker = async (address: string) => ({ address, answer: await this.#ask(workerAt(address), access) });
+    const [, ...told] = await Promise.all([ask(listed), ...named.map(askWorker)]);
+    for (const { address, answer } of told)
+      if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
+    // A node's address stands for its scribe, which may answer although no worker does.
+    for (const { address, answer } of told)
+      if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. These may know of more workers.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
     await ask(statuses().flatMap(linkedTo));
@@ -126,11 +134,15 @@ export class ClusterWatch {
     let asked = this.#asked.get(address);
     if (asked === undefined) {
       asked = askStatusAndClock(address, access)
-        .then(({ status, clock }) => {
+        .then(({ status, clock, sharesPort }) => {
+          if (sharesPort) this.#onSharedPorts.add(status);
           this.#clocks.set(status, clock);
           return status;
         })
-        .catch((error: unknown) => ({ why: whyNot(address, error), ...(isRefusal(error) && { refusal: error.code }) }))
+        .catch((error: unknown) => ({
+          why: whyNot(hostAndPort(address), error),
+          ...(isRefusal(error) && { refusal: error.code }),
+        }))
         .finally(() => this.#asked.delete(address));
       this.#asked.set(address, asked);
     }
@@ -195,7 +207,8 @@ function summarize({
   const others = [...answers].filter(([address]) => !addresses.includes(address));
   const workers = others
     .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
-    .toSorted((one, other) => one.workerId.localeCompare(other.workerId));
+    // Not `localeCompare`: loading a locale would be a tenth of the work of `status`.
+    .toSorted((one, other) => Number(one.workerId > other.workerId) - Number(one.workerId < other.workerId));
   const reports = scribes.filter(answered);
   const leader = leaderAmong(workers);
   const storing = new Set(reports.filter((it) => canStore(it, leader)).map((it) => it.storageUuid));

@@ -35,7 +35,8 @@ function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly 
   const lost = new Set<string>();
   let leads = false;
   let since: number | null = null;
-  for (const { kind, who, ageMillis } of history.events) {
+  for (const { kind, who, detail, ageMillis } of history.events) {
+    if (detail === 'worker') continue; // in a node, it has the name of the scribe
     if (kind === 'leader') leads = who === workerId;
     if (kind === 'lost' && scribeIds.includes(who)) lost.add(who);
     if (kind === 'linked') lost.delete(who);

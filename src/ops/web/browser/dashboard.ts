@@ -127,9 +127,12 @@ function showVerdict(health: string, problems: readonly string[]): void {
   Object.assign(byId('verdict'), { className: health, textContent });
 }
 
+/** An application may serve the page at `/admin`, where a relative URL would lead to `/cluster`. */
+const FIGURES_URL = location.origin + location.pathname.replace(/\/?$/, '/cluster');
+
 async function poll(): Promise<void> {
   try {
-    const answer = await fetch('cluster', { signal: AbortSignal.timeout(5000) });
+    const answer = await fetch(FIGURES_URL, { signal: AbortSignal.timeout(5000) });
     if (!answer.ok) throw new Error(await answer.text());
     shown = (await answer.json()) as DashboardData;
   } catch (error) {

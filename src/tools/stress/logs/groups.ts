@@ -14,7 +14,8 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Servers } from '../target.ts';
+import type { Caller } from '../store-access.ts';
+import { callerOf, type Figures, type Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { GroupJudge } from './group-judge.ts';
 import { messageOf } from './messages.ts';
@@ -47,13 +48,13 @@ function checkJob({ index, bytes }: { readonly index: number; readonly bytes: Ui
 }
 
 export async function openGroups(context: WorkloadContext): Promise<Workload> {
-  const connect = (): Promise<Client> => Client.connect({ workers: context.target.workers });
+  const connect = (_: unknown, number: number) => callerOf(context.target, number);
   return new GroupsWorkload(context, await Promise.all(Array.from({ length: 1 + CONSUMERS }, connect)));
 }
 
 class GroupsWorkload implements Workload {
   readonly #random: Random;
-  readonly #connections: readonly Client[];
+  readonly #connections: readonly Caller[];
   readonly #clients: Clients;
   readonly #judge = new GroupJudge(GROUP.maxDeliveries);
   readonly #jobs: NamedLog;
@@ -77,7 +78,7 @@ class GroupsWorkload implements Workload {
   /** Acknowledgements whose answers the judge has not seen yet. */
   #open = 0;
 
-  constructor({ random, observe }: WorkloadContext, connections: readonly Client[]) {
+  constructor({ random, observe }: WorkloadContext, connections: readonly Caller[]) {
     const [own, ...consumers] = connections.map((it) => new NamedLogs(it, { deadlineMillis: DEADLINE_MILLIS }));
     this.#random = random;
     this.#connections = connections;
@@ -120,8 +121,8 @@ class GroupsWorkload implements Workload {
   }
 
   /** The dead letters have been in packs for long. */
-  async readAgain({ workers }: Servers): Promise<void> {
-    await using client = await Client.connect({ workers });
+  async readAgain({ workers, tls }: Servers): Promise<void> {
+    await using client = await Client.connect({ workers, tls });
     const logs = new NamedLogs(client);
     let count: number | null = null;
     this.#clients.repeat(async () => {

@@ -42,7 +42,10 @@ interface Stream {
 }
 
 export async function openStreams(context: WorkloadContext): Promise<Workload> {
-  return new StreamsWorkload(context, await Client.connect({ workers: context.target.workers }));
+  return new StreamsWorkload(
+    context,
+    await Client.connect({ workers: context.target.workers, tls: context.target.tls }),
+  );
 }
 
 const ANSWER_MILLIS = 2_000;
@@ -205,7 +208,8 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      for (let left = random.integer(1, MAX_BURST); left > 0; left--)
+      // The protocol refuses for good a request that overtakes the first one of its epoch, so that one goes alone.
+      for (let left = producer.nextSeq === 0 ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(judge.next(number)));
       await producer.flush();
       if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal.message}`);

@@ -29,7 +29,7 @@ const REST_MILLIS = 250;
 
 /** Watches which packs the named logs have. A run in which records stay in memory would prove little, so it waits for packs. */
 async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
-  const client = await Client.connect({ workers: target.workers });
+  const client = await Client.connect({ workers: target.workers, tls: target.tls });
   const clients = new Clients(() => {});
   const seen = { packs: 0, bytes: 0, live: 0, newest: 0 };
   const poll = async (): Promise<void> => {

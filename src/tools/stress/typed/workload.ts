@@ -9,7 +9,8 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Servers } from '../target.ts';
+import type { Caller } from '../store-access.ts';
+import { callerOf, type Figures, type Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { EVENTS } from './events.ts';
 import { type Answer, TypedJudge } from './judge.ts';
@@ -37,13 +38,13 @@ interface KeyedCall {
 }
 
 export async function openTyped(context: WorkloadContext): Promise<Workload> {
-  const connect = (): Promise<Client> => Client.connect({ workers: context.target.workers });
+  const connect = (_: unknown, number: number) => callerOf(context.target, number);
   return new TypedWorkload(context, await Promise.all(Array.from({ length: CONNECTIONS }, connect)));
 }
 
 class TypedWorkload implements Workload {
   readonly #random: Random;
-  readonly #connections: readonly Client[];
+  readonly #connections: readonly Caller[];
   readonly #remotes: readonly Remote[];
   readonly #logs: NamedLogs;
   readonly #clients: Clients;
@@ -54,7 +55,7 @@ class TypedWorkload implements Workload {
   #callers = CALLERS;
   #highestAnswer = 0;
 
-  constructor({ random, observe }: WorkloadContext, connections: readonly Client[]) {
+  constructor({ random, observe }: WorkloadContext, connections: readonly Caller[]) {
     this.#random = random;
     this.#connections = connections;
     this.#remotes = connections.map((client) => machineClient<StressMachine>(client));
@@ -89,8 +90,8 @@ class TypedWorkload implements Workload {
     judge.finish(await this.#remotes[0]!.queries.count());
   }
 
-  async readAgain({ workers }: Servers): Promise<void> {
-    await using client = await Client.connect({ workers });
+  async readAgain({ workers, tls }: Servers): Promise<void> {
+    await using client = await Client.connect({ workers, tls });
     const judge = new TypedJudge(0);
     for await (const { bytes } of new NamedLogs(client).log(EVENTS).read())
       judge.event(JSON.parse(Buffer.from(bytes).toString()));

@@ -37,6 +37,8 @@ const CALLED = {
   'ops/operator/archive/restore.js': () => import('../../../../src/ops/operator/archive/restore.ts'),
   'ops/operator/archive/open.js': () => import('../../../../src/ops/operator/archive/open.ts'),
   'ops/operator/offline/unsafe-recovery.js': () => import('../../../../src/ops/operator/offline/unsafe-recovery.ts'),
+  'embed/servers.js': () => import('../../../../src/embed/servers.ts'),
+  'node/scribe/node.js': () => import('../../../../src/node/scribe/node.ts'),
   'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
 };
 
@@ -49,6 +51,9 @@ const REPLACED = [
   'base/addon/binary.js',
   'ops/archive/store/open.js',
   'net/links/transport/select.js',
+  'net/shared-port.js',
+  'ops/bootstrap/asking.js',
+  'net/tls/secret.js',
   'node/machine/bundle.js',
   'node/machine/mailbox.js',
   'node/machine/programs/load.js',

@@ -29,7 +29,7 @@ export class Files {
 
   syncCalls({ world }: Process) {
     return {
-      existsSync: (path: Path) => this.#contents.has(plain(path)),
+      existsSync: (path: Path) => [...this.#contents.keys()].some((file) => `${file}/`.startsWith(`${plain(path)}/`)),
       mkdirSync: () => {},
       readdirSync: () => [],
       readFileSync: (path: Path, encoding?: BufferEncoding) =>
@@ -64,6 +64,10 @@ export class Files {
       readdir: () => later(() => []),
       statfs: (path: string) => later(() => statfsSync(path)),
       link: (from: string, to: string) => later(() => this.write(to, this.read(from))),
+      stat: (path: string) => later(() => ({ size: this.read(path).length, mode: 0o644 })),
+      async chown() {},
+      async chmod() {},
+      rename: (from: string, to: string) => later(() => this.#contents.set(to, this.read(from)).delete(from)),
       rm: (path: string) => later(() => this.#contents.delete(path)),
       open: (path: string) => later(() => this.#open(path)),
       writeFile: async (file: string | { readonly path: string }, content: Content) => {

@@ -49,7 +49,9 @@ export const journalsOf = (owner: Process): object => ({
       damage: Listeners['damage'],
       space: Listeners['space'],
     ) {
-      super(owner, owner.world.disks.get(directory) as Disk, { durable, damage, space });
+      const disk = owner.world.disks.get(directory);
+      if (disk === undefined) throw nativeError('NOT_FORMATTED', `${directory} is blank`);
+      super(owner, disk, { durable, damage, space });
     }
   },
 });
@@ -79,7 +81,7 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements NativeJournal {
+class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;

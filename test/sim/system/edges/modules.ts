@@ -3,10 +3,12 @@ import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32c, sumBlocks } from '../../../../src/base/addon/addon.ts';
+import type { selectTransport } from '../../../../src/net/links/transport/select.ts';
 import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/code.ts';
 import { ALARMS, alarmsIn } from './alarms.ts';
 import type { Descriptor } from './folder.ts';
 import { journalsOf } from './journal.ts';
+import { askingOf, secretOf, sharedPorts } from './peers.ts';
 import type { Process } from './process.ts';
 import { EXPORT_URL } from './store.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
@@ -43,8 +45,12 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       openStore: (url: string) => (url === EXPORT_URL ? world.exported : world.bucket).storeOf(owner),
     }),
     'simulated:net/links/transport/select.js': () => ({
-      selectTransport: async () => world.network.transportOf(owner),
+      selectTransport: async (...[, , , share]: Parameters<typeof selectTransport>) =>
+        world.network.transportOf(owner, share?.role),
     }),
+    'simulated:net/shared-port.js': () => sharedPorts,
+    'simulated:ops/bootstrap/asking.js': () => askingOf(owner),
+    'simulated:net/tls/secret.js': () => secretOf(owner),
     'simulated:node/machine/bundle.js': () => ({
       async bundleModule(module: URL): Promise<Bundle> {
         const source = world.files.read(fileURLToPath(module)).toString();
@@ -87,6 +93,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       timingSafeEqual: crypto.timingSafeEqual,
       randomBytes,
     }),
+    'node:diagnostics_channel': () => ({ channel: () => ({ publish() {} }) }),
     'node:fs': () => world.files.syncCalls(owner),
     'node:fs/promises': () => world.files.asyncCalls(owner),
     'node:net': () => ({ isIP: real('node:net').isIP, isIPv4: real('node:net').isIPv4 }),

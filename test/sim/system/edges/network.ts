@@ -1,5 +1,6 @@
 /** The `Transport` of simulated processes. Like TCP, a link keeps the order of its frames and delays them while it is cut. */
 import type { NativeLink } from '../../../../src/base/addon/addon.ts';
+import { hostAndPort, namesWorker } from '../../../../src/net/address.ts';
 import type {
   DialOptions,
   Link,
@@ -8,6 +9,7 @@ import type {
   ListenOptions,
   Transport,
 } from '../../../../src/net/links/transport/transport.ts';
+import type { PortShare } from '../../../../src/net/shared-port.ts';
 import type { Random } from '../../../../src/tools/stress/random.ts';
 import type { Schedule } from '../../schedule.ts';
 import type { Process } from './process.ts';
@@ -33,6 +35,7 @@ export class Network {
   readonly carried = new Map<string, number>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
+  readonly #held = new Map<string, Process>();
   readonly #parted = new Set<string>();
 
   constructor(schedule: Schedule, random: Random) {
@@ -57,17 +60,28 @@ export class Network {
     return this.#parted.size > 0 && this.#parted.has(`${one.name} ${other.name}`);
   }
 
-  transportOf(owner: Process): Transport {
+  /** `sharesAs`: the role of a server that shares its port. One that has a port to itself gets all callers. */
+  transportOf(owner: Process, sharesAs?: PortShare['role']): Transport {
     return {
       name: 'memory',
-      listen: async (options) => this.#listen(owner, options),
+      listen: async (options) => this.#listen(owner, options, sharesAs),
       dial: (options) => this.#dial(owner, options),
     };
   }
 
-  #listen(owner: Process, options: ListenOptions): Listener {
+  /** Takes a port without serving links, as a scribe does until it may start. */
+  hold(owner: Process, address: string): { close(): Promise<unknown> } {
+    this.#held.set(address, owner);
+    return { close: async () => this.#held.delete(address) };
+  }
+
+  scribeAt(address: string): Process | null {
+    return [this.#held.get(address), this.#ports.get(`${address}scribe`)?.owner].find((one) => one?.isAlive) ?? null;
+  }
+
+  #listen(owner: Process, options: ListenOptions, sharesAs = ''): Listener {
     const { host, port } = options;
-    const address = `${siteOf(owner)}${host}:${port}`;
+    const address = `${siteOf(owner)}${host}:${port}${sharesAs}`;
     if (this.#ports.get(address)?.owner.isAlive) throw new Error(`${address} is in use`);
     const accepted = new Set<LinkEnd>();
     this.#ports.set(address, { owner, options, accepted });
@@ -84,7 +98,9 @@ export class Network {
     let near: LinkEnd | null = null;
     const connect = (): void => {
       if (isCancelled) return;
-      const port = this.#ports.get(siteOf(owner) + options.address);
+      const place = siteOf(owner) + hostAndPort(options.address);
+      const port =
+        this.#ports.get(place + (namesWorker(options.address) ? 'worker' : 'scribe')) ?? this.#ports.get(place);
       if (port === undefined || !port.owner.isAlive) options.failed('connect ECONNREFUSED');
       else if (owner.isCutOff || port.owner.isCutOff || this.areParted(owner, port.owner))
         owner.after(RESEND_MILLIS, connect);

@@ -3,7 +3,7 @@
  * on side by side, each a pack at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
-import { systemClock } from '../../../../service.ts';
+import { isScriptoriumError, systemClock } from '../../../../service.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
@@ -296,8 +296,10 @@ export class Packer {
       return true;
     } catch (error) {
       if (!this.#leads) return false;
+      // A worker that stops refuses calls before it has handed over the lead.
+      const isStopping = isScriptoriumError(error) && error.code === 'CLOSED';
       const why = error instanceof Error ? error.message : String(error);
-      if (!this.#errors.has(job))
+      if (!this.#errors.has(job) && !isStopping)
         this.#host.logger.warn({ job, why }, 'a job for the named logs has failed, and is tried again');
       this.#errors.set(job, why);
       return false;

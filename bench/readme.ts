@@ -1,0 +1,112 @@
+/** `npm run bench -- readme [SECONDS]`: prints the table of README.md. It needs etcd and Redis, and fails if any call does. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { NamedLogs } from '../src/logs.ts';
+import { machineClient } from '../src/machine.ts';
+import type { Client } from '../src/node/client/client.ts';
+import type { BenchRun } from '../src/tools/bench/run.ts';
+import { PROGRAM } from '../src/tools/cluster/server-process.ts';
+import { runLoad } from '../src/tools/load/load.ts';
+import type { Recorded } from '../src/tools/load/recorder.ts';
+import { withSubjects } from './measure-writes.ts';
+import type ledger from './typed/ledger.ts';
+import type counter from './typed/machine.ts';
+
+const MANY = 1000;
+const ACCOUNTS = 1000;
+const RECORD = randomBytes(64 * 1024);
+const RECORDS_IN_FLIGHT = 64;
+
+const seconds = Number(process.argv[2] ?? 5);
+const warmupSeconds = Math.min(3, seconds - 1);
+
+type Call = () => Promise<unknown>;
+
+/** Runs `scriptorium bench`, in which the key-value store takes turns with the others. */
+function measureStores(): BenchRun {
+  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-readme-'));
+  const file = join(directory, 'run.json');
+  const flags = `--mode client --against etcd,redis --outstanding 1,${MANY} --seconds ${seconds} --warmup-seconds ${warmupSeconds}`;
+  try {
+    execFileSync(process.execPath, [PROGRAM, 'bench', ...flags.split(' '), '--out', file], { stdio: ['ignore', 2, 2] });
+    return JSON.parse(readFileSync(file, 'utf8'));
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+/** The results with one call in flight and with `many`, on a new cluster. */
+async function measure(
+  machine: string,
+  many: number,
+  prepare: (client: Client) => Call | Promise<Call>,
+): Promise<Recorded[]> {
+  const results: Recorded[] = [];
+  await withSubjects([{ machine }], async ([subject]) => {
+    await subject!.client.ready();
+    const call = await prepare(subject!.client);
+    for (const outstanding of [1, many]) {
+      console.error(`${machine}: ${outstanding} in flight`);
+      const load = { outstanding, rate: null, batch: 1, seconds, warmupSeconds };
+      results.push(await runLoad({ caller: () => call, acknowledged() {} }, load));
+    }
+  });
+  return results;
+}
+
+function counting(client: Client): Call {
+  const { commands } = machineClient<typeof counter>(client);
+  return () => commands.add(1);
+}
+
+async function holding(client: Client): Promise<Call> {
+  const { commands } = machineClient<typeof ledger>(client);
+  await Promise.all(Array.from({ length: ACCOUNTS }, (_, number) => commands.open(`account-${number}`)));
+  let holds = 0;
+  return () => {
+    const id = `hold-${++holds}`;
+    return commands.hold({ id, account: `account-${holds % ACCOUNTS}`, cents: 5 }, { idempotencyKey: id });
+  };
+}
+
+function appending(client: Client): Call {
+  const log = new NamedLogs(client).log('large');
+  return () => log.append(RECORD);
+}
+
+const figure = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 2 }).format;
+const perSecond = (calls: number): string => `${figure(calls)}/s`;
+const mebibytes = (calls: number): string => `${figure((calls * RECORD.length) / 2 ** 20)} MiB/s`;
+const millis = (micros: number): string => `${figure(micros / 1000)} ms`;
+const typed = (name: string): string => fileURLToPath(new URL(`./typed/${name}.js`, import.meta.url));
+
+function row(name: string, copies: string, [one, many]: readonly Recorded[], rate = perSecond): string[] {
+  assert.ok(one !== undefined && many !== undefined, `not measured, so probably not installed: ${name}`);
+  assert.deepEqual({ ...one.errors, ...many.errors }, {});
+  return [name, copies, millis(one.latencyMicros.p50), rate(many.throughput), millis(many.latencyMicros.p99)];
+}
+
+const { steps, others } = measureStores();
+const ours = steps.map(({ result }) => result);
+const theirs = (store: RegExp) => others.filter(({ load }) => store.test(load.mode)).map(({ result }) => result);
+const table = [
+  ['', 'Copies fsynced', '1 in flight, p50', `${figure(MANY)} in flight`, 'their p99'],
+  Array(5).fill('---'),
+  row('**Key-value store**, 256 bytes', '2 of 3', ours),
+  row('etcd, 256 bytes', '2 of 3', theirs(/etcd/i)),
+  row('Redis, `appendfsync always`, 256 bytes', '1 of 1', theirs(/redis/i)),
+  row('**Typed machine**, a counter', '2 of 3', await measure(typed('machine'), MANY, counting)),
+  row('**Typed machine**, with key, timer and event', '2 of 3', await measure(typed('ledger'), MANY, holding)),
+  row(
+    `**Named log**, 64 KiB, only ${RECORDS_IN_FLIGHT} in flight`,
+    '2 of 3',
+    await measure('scriptorium/logs', RECORDS_IN_FLIGHT, appending),
+    mebibytes,
+  ),
+];
+for (const cells of table) console.log(`| ${cells.join(' | ')} |`);

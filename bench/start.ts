@@ -1,0 +1,42 @@
+/**
+ * `npm run bench -- start [ROUNDS [CHECKOUT]]`: the processor time of short processes, beside a Node.js that runs nothing, and
+ * beside another built checkout if one is named. `status` asks three scribes and two workers.
+ */
+import { execFileSync } from 'node:child_process';
+import { join, resolve } from 'node:path';
+import { median } from '../src/base/median.ts';
+import { Cluster } from '../src/tools/cluster/cluster.ts';
+import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
+
+const PROGRAM = 'dist/src/cli/main.js';
+const ROOT = join(import.meta.dirname, '..', '..');
+
+const rounds = roundsAsked(21);
+const checkouts = [ROOT, ...process.argv.slice(3, 4).map((path) => resolve(path))];
+
+/** Of the whole process. It gets no variables: with NODE_EXTRA_CA_CERTS, Node.js alone takes twice as long. */
+function cpuMillisOf({ cwd, args }: { readonly cwd: string; readonly args: readonly string[] }): number {
+  const script = 'TIMEFORMAT="%3U %3S"; { time "$@" >/dev/null 2>&3; } 3>&2 2>&1';
+  const seconds = execFileSync('bash', ['--norc', '-c', script, 'bash', process.execPath, ...args], {
+    cwd,
+    env: {},
+    encoding: 'utf8',
+  });
+  return seconds.split(' ').reduce((sum, part) => sum + 1000 * Number(part), 0);
+}
+
+async function measure(name: string, ...args: readonly string[]): Promise<void> {
+  const subjects = [{ cwd: ROOT, args: ['--eval', ''] }, ...checkouts.map((cwd) => ({ cwd, args }))];
+  const [bare = [], own = [], other] = await inTurn(subjects, { rounds, alternates: true }, cpuMillisOf);
+  const beside = (base: readonly number[], what: string): string =>
+    `, ${medianRatio(own, base).toFixed(2)} × ${what} (${median(base)?.toFixed(0)} ms)`;
+  console.log(
+    `${name}: ${median(own)?.toFixed(0)} ms${beside(bare, 'bare Node.js')}${other ? beside(other, 'the other build') : ''}`,
+  );
+}
+
+await measure('--help', PROGRAM, '--help');
+await Cluster.with({ workers: 2 }, ({ clusterFile }) => measure('status', PROGRAM, 'status', '--cluster', clusterFile));
+for (const name of ['scriptorium', 'scriptorium/journal'])
+  await measure(`import '${name}'`, '--input-type=module', '--eval', `import '${name}'`);
+for (const role of ['scribe', 'worker']) await measure(`loading a ${role}`, PROGRAM, role, '--print-config');

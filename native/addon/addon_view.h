@@ -1,0 +1,78 @@
+// A JournalView as a JavaScript object. Closing it frees its index as soon as the last read has ended.
+#ifndef SCRIPTORIUM_ADDON_VIEW_H_
+#define SCRIPTORIUM_ADDON_VIEW_H_
+
+#include "addon/addon_task.h"
+#include "journal/journal_view.h"
+
+namespace scriptorium::addon {
+
+class NativeView final : public Napi::ObjectWrap<NativeView> {
+ public:
+  static Napi::Function Class(Napi::Env env) {
+    return DefineClass(env, "NativeView",
+                       {InstanceMethod<&NativeView::Open>("open"), InstanceMethod<&NativeView::Close>("close"),
+                        InstanceMethod<&NativeView::Read>("read")});
+  }
+  using ObjectWrap::ObjectWrap;
+
+ private:
+  using View = std::shared_ptr<JournalView>;
+
+  // (directory, scribeId). Resolves with the state of each sublog.
+  Napi::Value Open(const Napi::CallbackInfo& info) {
+    const Result<std::string> directory = ToDirectory(info[0]), owner = ToScribeId(info[1]);
+    if (!directory.ok() || !owner.ok()) return Rejected(info.Env(), owner.ok() ? directory.status() : owner.status());
+    auto opened = std::make_shared<View>();
+    return Task::Start(
+        info.Env(),
+        [opened, directory, owner] {
+          ExpectedIdentity expected;
+          expected.scribe_id = owner.value();
+          const Result<View> view = JournalView::Open(PosixFileSystem(), directory.value(), expected);
+          if (view.ok()) *opened = view.value();
+          return view.status();
+        },
+        [opened, view = view_](Napi::Env env) -> Napi::Value {
+          *view = *opened;
+          Napi::Array states = Napi::Array::New(env);
+          if (*view == nullptr) return states;
+          uint32_t count = 0;
+          for (const auto& [sublog, log] : (*view)->index().sublogs()) {
+            Napi::Object state = addon::ToObject(env, log);
+            state["sublog"] = addon::ToNumber(env, sublog);
+            states[count++] = state;
+          }
+          return states;
+        });
+  }
+
+  void Close(const Napi::CallbackInfo&) { view_->reset(); }
+
+  // (sublog, index, maxBytes, isLastIndex)
+  Napi::Value Read(const Napi::CallbackInfo& info) {
+    const View view = *view_;
+    if (view == nullptr) return Rejected(info.Env(), Status(Code::kClosed, "the log was closed"));
+    const Result<ReadRequest> request = ToReadRequest(info);
+    if (!request.ok()) return Rejected(info.Env(), request.status());
+    const auto [sublog, index, max_bytes] = request.value();
+    Result<ReadPlan> plan = info[3].ToBoolean() ? PlanThrough(view->index(), view->end(), sublog, index, max_bytes)
+                                                : PlanFrom(view->index(), view->end(), sublog, index, max_bytes, false);
+    if (!plan.ok()) return Rejected(info.Env(), plan.status());
+    auto bytes = std::make_shared<std::vector<uint8_t>>(plan.value().bytes);
+    return Task::Start(
+        info.Env(), [view, bytes, plan = std::move(plan.value())] { return view->Read(plan, bytes->data()); },
+        [bytes](Napi::Env env) -> Napi::Value {
+          Napi::Uint8Array copy = Napi::Uint8Array::New(env, bytes->size());
+          if (!copy.IsEmpty()) std::copy(bytes->begin(), bytes->end(), copy.Data());
+          return copy;
+        });
+  }
+
+  // Shared with the task that opens it, which may outlive this object.
+  const std::shared_ptr<View> view_ = std::make_shared<View>();
+};
+
+}  // namespace scriptorium::addon
+
+#endif  // SCRIPTORIUM_ADDON_VIEW_H_

@@ -1,0 +1,92 @@
+// Makes several changes atomically. Their records share one block, which recovery keeps whole or not at all. Nothing
+// else ties them together, so compaction and the release of segments need not know of it.
+#include "journal/journal.h"
+
+namespace scriptorium {
+namespace {
+
+// Each change is checked against the state before all of them, so none may depend on another.
+Status CheckIndependent(std::span<const Change> changes) {
+  std::set<uint64_t> sublogs;
+  int batches = 0;
+  int values = 0;
+  bool sound = !changes.empty();
+  for (const Change& change : changes) {
+    const int edits = !change.batch.empty() + change.truncate_from.has_value() + change.truncate_through.has_value();
+    batches += !change.batch.empty();
+    values += change.value.has_value();
+    sound = sound && sublogs.insert(change.sublog).second && (edits == 1 || (edits == 0 && change.value));
+  }
+  if (sound && batches <= 1 && values <= 1) return Status();
+  return Status(Code::kBadOption, "these changes cannot be made together");
+}
+
+Result<BatchHeader> FinishBatchOf(const Change& change) {
+  Result<BatchHeader> header = FinishBatch(change.batch);
+  if (!header.ok() || (header.value().bytes() == change.batch.size() && header.value().sublog == change.sublog))
+    return header;
+  return Status(Code::kBadBatch, "batch refused: a change takes one batch of its own sublog");
+}
+
+// The records for some changes. The batch comes last, because only the last record's place is told.
+class ChangeRecords {
+ public:
+  explicit ChangeRecords(std::span<const Change> changes) {
+    for (const Change& change : changes) {
+      if (change.truncate_from)
+        Keep(RecordType::kTruncateSuffix, change.sublog, EncodeTruncateSuffix(*change.truncate_from));
+      if (change.truncate_through)
+        Keep(RecordType::kTruncatePrefix, change.sublog, EncodeIndexTerm(*change.truncate_through));
+      if (change.value) records_.push_back({RecordType::kValue, change.sublog, *change.value});
+    }
+    for (const Change& change : changes) {
+      if (!change.batch.empty()) records_.push_back({RecordType::kBatch, change.sublog, change.batch});
+    }
+  }
+  std::span<const NewRecord> records() const { return records_; }
+
+ private:
+  void Keep(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
+    records_.push_back({type, sublog, payloads_.emplace_back(payload.begin(), payload.end())});
+  }
+
+  std::vector<NewRecord> records_;
+  std::deque<std::vector<uint8_t>> payloads_;
+};
+
+}  // namespace
+
+Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
+  if (Status status = CheckIndependent(changes); !status.ok()) return status;
+  Result<BatchHeader> batch = BatchHeader{};
+  for (const Change& change : changes) {
+    if (!change.batch.empty()) batch = FinishBatchOf(change);
+  }
+  if (!batch.ok()) return batch.status();
+  const std::lock_guard admission(admission_mutex_);
+  const std::lock_guard lock(mutex_);
+  for (const Change& change : changes) {
+    Result<Sublog*> log = index_.Make(change.sublog);
+    if (!log.ok()) return log.status();
+    Status status;
+    if (!change.batch.empty()) status = log.value()->CheckAppend(batch.value());
+    if (change.truncate_from) status = log.value()->CheckTruncateAnywhere(*change.truncate_from);
+    if (change.truncate_through) status = log.value()->CheckTruncatePrefix(*change.truncate_through);
+    if (status.ok() && change.value) status = index_.CheckValue(*log.value(), change.value->size());
+    if (!status.ok()) return status;
+  }
+  Result<GroupCommit::Appended> appended = commit_->AppendTogether(ChangeRecords(changes).records());
+  if (!appended.ok()) return appended.status();
+  for (const Change& change : changes) {
+    Sublog& log = *index_.Make(change.sublog).value();
+    if (!change.batch.empty()) log.ApplyAppend(batch.value(), appended.value().payload);
+    if (change.truncate_from) log.ApplyTruncateSuffix(*change.truncate_from);
+    if (change.truncate_through) log.ApplyTruncatePrefix(*change.truncate_through);
+    if (change.value) index_.ApplyValue(log, *change.value);
+  }
+  based_.insert(appended.value().payload.segment);
+  ReleaseDead();
+  return appended.value().ticket;
+}
+
+}  // namespace scriptorium

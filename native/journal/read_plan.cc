@@ -1,0 +1,88 @@
+#include "journal/read_plan.h"
+
+namespace scriptorium {
+namespace {
+
+// Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
+constexpr uint32_t kJoinGapBytes = 64 << 10;
+constexpr uint32_t kMaxSpanBytes = 4 << 20;
+
+}  // namespace
+
+Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t from_index,
+                          size_t max_bytes, bool as_stubs) {
+  const Sublog& log = index.Find(sublog);
+  if (from_index <= log.log_start().index) {
+    return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
+                                        std::to_string(log.log_start().index));
+  }
+  // Each stub takes an access to the disk, so it counts for more than its size.
+  constexpr size_t kStubCostBytes = 16 << 10;
+  size_t cost_bytes = 0;
+  ReadPlan plan;
+  if (from_index <= log.tail().index) {
+    for (size_t at = log.Find(from_index); at < log.batches().size(); ++at) {
+      const BatchEntry& entry = log.batches()[at];
+      if (log.Unreadable(at)) {
+        if (!plan.pieces.empty()) break;
+        return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
+                                          std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog) +
+                                          " is damaged on this disk");
+      }
+      // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
+      if (Position{entry.segment, entry.offset} >= durable_end) break;
+      const bool as_stub = as_stubs && entry.is_bulk;
+      const ReadPlan::Piece piece{sublog,      entry.first_index, entry.segment,  entry.offset,
+                                  entry.bytes, as_stub,           log.CountOf(at)};
+      cost_bytes += as_stub ? kStubCostBytes : entry.bytes;
+      if (!plan.pieces.empty() && cost_bytes > max_bytes) break;
+      plan.pieces.push_back(piece);
+      plan.bytes += piece.read_bytes();
+    }
+  }
+  if (plan.pieces.empty()) {
+    return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not there yet, or not yet durable");
+  }
+  return plan;
+}
+
+Result<ReadPlan> PlanThrough(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t last_index,
+                             size_t max_bytes) {
+  Result<ReadPlan> last = PlanFrom(index, durable_end, sublog, last_index, 0, false);
+  if (!last.ok()) return last;
+  const Sublog& log = index.Find(sublog);
+  size_t bytes = last.value().bytes;
+  size_t at = log.Find(last_index);
+  for (; at > 0 && !log.Unreadable(at - 1); --at) {
+    const BatchEntry& before = log.batches()[at - 1];
+    if (bytes + before.bytes > max_bytes || Position{before.segment, before.offset} >= durable_end) break;
+    bytes += before.bytes;
+  }
+  const uint64_t from_index = std::max(log.batches()[at].first_index, log.log_start().index + 1);
+  return PlanFrom(index, durable_end, sublog, from_index, bytes, false);
+}
+
+ReadSpan SpanFrom(const ReadPlan& plan, size_t at, uint32_t alignment) {
+  const ReadPlan::Piece& first = plan.pieces[at];
+  const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
+  uint32_t end = first.offset + first.read_bytes();
+  size_t last = at + 1;
+  for (; last < plan.pieces.size(); ++last) {
+    const ReadPlan::Piece& next = plan.pieces[last];
+    const bool near = next.segment == first.segment && next.offset >= end && next.offset - end <= kJoinGapBytes;
+    if (!near || next.offset + next.read_bytes() - begin > kMaxSpanBytes) break;
+    end = next.offset + next.read_bytes();
+  }
+  return {last, begin, RoundUp(end - begin, alignment)};
+}
+
+Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
+  Result<BatchHeader> batch = ParseBatch(bytes);
+  if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
+  if (batch.value().sublog != piece.sublog || batch.value().first_index != piece.first_index) {
+    return Status::At(Code::kCorrupt, path, piece.offset, "another batch stands where this one was stored");
+  }
+  return Status();
+}
+
+}  // namespace scriptorium

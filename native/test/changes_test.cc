@@ -1,0 +1,320 @@
+// What only an embedded log asks of the journal: atomic changes, values, cuts inside batches, a small first segment,
+// and views beside the writer. One random run is crashed at every operation, and looked at between any two.
+#include "journal/journal_view.h"
+#include "test/support/workload.h"
+
+using namespace scriptorium;
+using namespace scriptorium::test;
+
+namespace {
+
+constexpr uint64_t kSublogs = 3;
+constexpr uint64_t kQuiet = 2;
+constexpr int kSteps = 70;
+
+// A log as its user sees it. Each entry is known by its checksum.
+struct Held {
+  uint64_t start = 0;
+  std::vector<uint32_t> entries;
+  Bytes value;
+
+  uint64_t tail() const { return start + entries.size(); }
+  void Add(const Bytes& batches) {
+    for (std::span<const uint8_t> rest = batches; !rest.empty();) {
+      const BatchHeader header = ParseBatchHeader(rest).value();
+      CHECK_OK(ParseBatch(rest.first(header.bytes())).status());
+      const uint8_t* entry = &rest[kBatchHeaderBytes];
+      for (uint64_t index = header.first_index; index <= header.last_index(); ++index) {
+        if (index > start) entries.push_back(Crc32c(entry, 4 + Load<uint32_t>(entry)));
+        entry += 4 + Load<uint32_t>(entry);
+      }
+      rest = rest.subspan(header.bytes());
+    }
+  }
+  std::string Text() const {
+    std::string text =
+        "value " + std::to_string(Crc32c(value.data(), value.size())) + ", after " + std::to_string(start);
+    for (const uint32_t entry : entries) text += " " + std::to_string(entry);
+    return text + "\n";
+  }
+};
+
+Result<std::string> TextOf(const JournalView& view) {
+  std::string text;
+  for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
+    const Sublog& log = view.index().Find(sublog);
+    Held held{log.log_start().index, {}, log.value()};
+    if (log.tail().index > held.start) {
+      const Result<ReadPlan> plan = PlanThrough(view.index(), view.end(), sublog, log.tail().index, SIZE_MAX);
+      CHECK_OK(plan.status());
+      Bytes bytes(plan.value().bytes);
+      if (Status status = view.Read(plan.value(), bytes.data()); !status.ok()) return status;
+      held.Add(bytes);
+    }
+    text += held.Text();
+  }
+  return text;
+}
+
+std::string TextOf(FileSystem& disk) {
+  const auto view = JournalView::Open(disk, kDirectory, {});
+  CHECK_OK(view.status());
+  const Result<std::string> text = TextOf(*view.value());
+  CHECK_OK(text.status());
+  return text.value();
+}
+
+class Writer {
+ public:
+  Writer(uint64_t seed, WriteMode mode) : disk(seed), random_(seed) {
+    FormatOptions format = TinyFormat();
+    format.first_segment_bytes = 64 << 10;
+    format.segment_bytes = 192 << 10;
+    CHECK_OK(Journal::Format(disk, format));
+    journal = std::move(Journal::Open(disk, TinyOpen(mode), recorder).value());
+    history.Formatted(0, Text());
+  }
+
+  void Run(int steps) {
+    for (int step = 0; step < steps && !disk.crashed(); ++step) {
+      Step();
+      if (Below(3) == 0 || step == steps - 1) Flush();
+    }
+  }
+  void Flush() {
+    while (journal->Drive(true)) continue;
+    history.Acknowledged(now, recorder.durable);
+  }
+  Status Append(uint64_t sublog, uint32_t count, uint32_t bytes) {
+    Bytes batch = MakeBatch(sublog, 1, held_[sublog].tail() + 1, count, bytes);
+    return Apply({{.sublog = sublog, .batch = batch}});
+  }
+  // The first change gets a new value.
+  Status Apply(std::vector<Change> changes) {
+    const Bytes value(Below(5) * kMaxValueBytes / 4, static_cast<uint8_t>(++now));
+    changes[0].value = value;
+    const Result<uint64_t> ticket = journal->Apply(changes);
+    if (!ticket.ok()) return ticket.status();
+    held_[changes[0].sublog].value = value;
+    for (const Change& change : changes) {
+      Held& log = held_[change.sublog];
+      log.Add({change.batch.begin(), change.batch.end()});
+      if (change.truncate_from) log.entries.resize(*change.truncate_from - 1 - log.start);
+      for (; change.truncate_through && log.start < change.truncate_through->index; ++log.start)
+        log.entries.erase(log.entries.begin());
+    }
+    history.Appended(now, ticket.value(), Text());
+    return Status();
+  }
+  std::string Text() const { return held_[0].Text() + held_[1].Text() + held_[2].Text(); }
+
+  Recorder recorder;
+  FaultFileSystem disk;
+  std::unique_ptr<Journal> journal;
+  History history;
+  uint64_t now = 0;
+
+ private:
+  uint32_t Below(uint64_t bound) { return static_cast<uint32_t>(NextRandom(&random_) % bound); }
+  Change Trim(uint64_t sublog) {
+    const uint64_t index = held_[sublog].tail() - Below(std::min<size_t>(held_[sublog].entries.size() + 1, 3));
+    return {.sublog = sublog, .truncate_through = IndexTerm{index, index == 0 ? 0U : 1U}};
+  }
+  void Step() {
+    const uint64_t sublog = Below(2);
+    const Held& log = held_[sublog];
+    const uint32_t choice = Below(10);
+    const Status status = [&] {
+      // Compaction must move this batch without the entries that were cut off it.
+      if (now == 0) return Append(kQuiet, 5, 100);
+      if (now == 1) return Apply({{.sublog = kQuiet, .truncate_from = 3}});
+      if (now == 2) return Append(kQuiet, 2, 50);
+      if (choice < 6) return Append(sublog, 1 + Below(5), Below(14000));
+      if (choice < 8)
+        return Apply({{.sublog = sublog, .truncate_from = log.start + 1 + Below(log.entries.size() + 1)}});
+      return Apply({Trim(sublog), Trim(1 - sublog)});
+    }();
+    if (!disk.crashed()) CHECK_OK(status);
+  }
+
+  uint64_t random_;
+  Held held_[kSublogs];
+};
+
+// The disk as another process sees it: it can only read, and `between` runs before each access and inside each read.
+class Beside final : public FileSystem {
+ public:
+  Beside(FileSystem& disk, std::function<void()> between) : disk_(disk), between_(std::move(between)) {}
+
+  Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
+    CHECK(mode == OpenMode::kRead);
+    between_();
+    Result<std::unique_ptr<File>> file = disk_.Open(path, mode, direct);
+    if (!file.ok()) return file;
+    return std::unique_ptr<File>(new Reading(std::move(file.value()), between_));
+  }
+  Result<std::vector<std::string>> List(const std::string& directory) override {
+    between_();
+    ++lists;
+    return disk_.List(directory);
+  }
+  Result<Volume> Describe(const std::string& directory) override { return disk_.Describe(directory); }
+  Status MakeDirectory(const std::string&) override { std::abort(); }
+  Status SyncDirectory(const std::string&) override { std::abort(); }
+  Status Rename(const std::string&, const std::string&) override { std::abort(); }
+  Status Remove(const std::string&) override { std::abort(); }
+  Result<std::unique_ptr<DirectoryLock>> Lock(const std::string&) override { std::abort(); }
+  Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode, uint32_t) override { std::abort(); }
+  uint64_t RandomNumber() override { std::abort(); }
+  uint64_t NowMillis() override { std::abort(); }
+
+  int lists = 0;
+
+ private:
+  struct Reading final : File {
+    Reading(std::unique_ptr<File> file, std::function<void()> between)
+        : file(std::move(file)), between(std::move(between)) {}
+    // The second page is older than the others, so that a block can seem to have a hole, and proof behind it.
+    Result<size_t> ReadAt(uint8_t* to, size_t bytes, uint64_t offset) override {
+      between();
+      const Result<size_t> read = file->ReadAt(to, bytes, offset);
+      if (bytes <= 8192) return read;
+      between();
+      CHECK_OK(file->ReadAt(to, 4096, offset).status());
+      CHECK_OK(file->ReadAt(to + 8192, bytes - 8192, offset + 8192).status());
+      return read;
+    }
+    Status DataSync() override { return file->DataSync(); }
+    Result<uint64_t> Size() override { return file->Size(); }
+    const std::string& path() const override { return file->path(); }
+    Result<size_t> WriteAt(const uint8_t*, size_t, uint64_t) override { std::abort(); }
+    Status Sync() override { std::abort(); }
+    Status Allocate(uint64_t) override { std::abort(); }
+
+    std::unique_ptr<File> file;
+    std::function<void()> between;
+  };
+
+  FileSystem& disk_;
+  std::function<void()> between_;
+};
+
+}  // namespace
+
+TEST("after a crash at any operation, each change is there whole or not at all, and so is every acknowledged one") {
+  for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
+    Writer whole(1, mode);
+    const uint64_t first = whole.disk.operations() + 1;
+    whole.Run(kSteps);
+    whole.journal->VisitSublog(kQuiet, [](const Sublog& log) { CHECK(log.batches().at(0).segment > 1); });
+    for (uint64_t operation = first; operation <= whole.disk.operations(); operation += Stride()) {
+      Writer writer(1, mode);
+      writer.disk.Plan(operation, Fault::kCrash);
+      writer.Run(kSteps);
+      writer.Flush();
+      for (const Survival survival : {Survival::kNothing, Survival::kEverything, Survival::kRandom}) {
+        const auto after = writer.disk.AfterCrash(survival, operation);
+        const std::string held = TextOf(*after);
+        writer.history.Check(UINT64_MAX, held);
+        Recorder recorder;
+        CHECK_OK(Journal::Open(*after, TinyOpen(), recorder).status());
+        CHECK_EQUAL(TextOf(*after), held);
+      }
+    }
+  }
+}
+
+TEST("a view beside a writer shows one state, no older than what was acknowledged, and finds no damage") {
+  int gone = 0;
+  int whole = 0;
+  for (uint64_t seed = 1; seed <= 40; seed += Stride()) {
+    Writer writer(seed, WriteMode::kSync);
+    writer.Run(static_cast<int>(seed % 40));
+    const size_t oldest = writer.history.states().size() - 1;
+    uint64_t random = seed;
+    // A writer that never rests, or one that now and then goes through several segments at once.
+    Beside beside(writer.disk, [&] {
+      if (NextRandom(&random) % (seed % 2 == 0 ? 4 : 70) == 0) writer.Run(seed % 2 == 0 ? 1 : 50);
+    });
+    const auto view = JournalView::Open(beside, kDirectory, {});
+    CHECK_OK(view.status());
+    const Result<std::string> text = TextOf(*view.value());
+    ++(text.ok() ? whole : gone);
+    const std::vector<std::string>& states = writer.history.states();
+    if (text.ok())
+      CHECK(std::find(states.begin() + static_cast<ptrdiff_t>(oldest), states.end(), text.value()) != states.end());
+    if (!text.ok()) CHECK_CODE(text.status(), Code::kRangeGone);
+  }
+  if (Stride() == 1) CHECK(gone > 2 && whole > 2);
+}
+
+// Beginning again would never end beside a writer that does not rest.
+TEST("blocks that arrive at any point of a view's opening are no damage, and no reason to begin again") {
+  int lists = 0;
+  for (int point = 0, accesses = 0; point <= accesses; ++point) {
+    Writer writer(1, WriteMode::kSync);
+    writer.Run(3);
+    accesses = 0;
+    Beside beside(writer.disk, [&] {
+      if (++accesses != point) return;
+      for (const uint32_t bytes : {10000U, 10U}) {
+        CHECK_OK(writer.Append(0, 2, bytes));
+        writer.Flush();
+      }
+    });
+    const auto view = JournalView::Open(beside, kDirectory, {});
+    CHECK_OK(view.status());
+    CHECK(view.value()->index().Damage().empty());
+    if (point == 0) lists = beside.lists;
+    CHECK_EQUAL(beside.lists, lists);
+  }
+}
+
+TEST("a power cut takes back nothing that a view has shown") {
+  Writer writer(1, WriteMode::kSync);
+  writer.Run(2);
+  CHECK_OK(writer.Append(0, 1, 100));
+  // The block is written, and the writer's flush never happens.
+  const auto unflushed = writer.disk.AfterRestart();
+  writer.Flush();
+  const std::string path = JoinPath(kDirectory, SegmentName(1));
+  const Bytes bytes = writer.disk.Content(path);
+  CHECK_OK(WriteFully(*unflushed->Open(path, OpenMode::kReadWrite, false).value(), bytes.data(), bytes.size(), 0, 1));
+  CHECK_EQUAL(TextOf(*unflushed), writer.Text());
+  CHECK_EQUAL(TextOf(*unflushed->AfterCrash(Survival::kNothing, 1)), writer.Text());
+}
+
+TEST("a view refuses a damaged block that was durable, and does not take it for the end of the log") {
+  Writer writer(1, WriteMode::kSync);
+  for (int block = 0; block < 3; ++block) writer.Run(1);
+  const std::string path = JoinPath(kDirectory, SegmentName(1));
+  Bytes bytes = writer.disk.Content(path);
+  std::fill_n(&bytes[16 << 10], 4096, 0);
+  writer.disk.SetContent(path, bytes);
+  CHECK_CODE(JournalView::Open(writer.disk, kDirectory, {}).status(), Code::kCorrupt);
+}
+
+TEST("a value has the bytes that the disk format names") {
+  SublogBase base;
+  base.value = {'h', 'i'};
+  Bytes expected = EncodeSublogBase({});
+  expected.insert(expected.end(), {2, 'h', 'i'});
+  CHECK(EncodeSublogBase(base) == expected);
+  CHECK(DecodeSublogBase(expected).value() == base);
+  LogIndex index;
+  CHECK_OK(index.Replay({RecordType{12}, 7, 1, base.value, 0}, Position{}));
+  CHECK(index.Find(7).value() == base.value);
+}
+
+TEST("S27: on a full disk, batches and values leave room for a truncation, also in a small first segment") {
+  Writer writer(1, WriteMode::kSync);
+  writer.disk.SetFull(true);
+  while (writer.Append(0, 3, 100).ok()) writer.Flush();
+  while (writer.Apply({{.sublog = 0}}).ok()) writer.Flush();
+  CHECK_CODE(writer.Apply({{.sublog = 0}}), Code::kNoSpace);
+  CHECK_OK(writer.Apply({{.sublog = 0, .truncate_from = 2}}));
+  writer.Flush();
+  CHECK_EQUAL(TextOf(writer.disk), writer.Text());
+  writer.disk.SetFull(false);
+  CHECK_OK(writer.Append(0, 1, 100 << 10));
+}

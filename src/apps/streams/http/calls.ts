@@ -1,0 +1,148 @@
+/** The open requests to a handler, at a port or in an application's server: bounds them, drops slow clients, and stops in order. */
+import { counter, FULL_PORT, gauge, type ServiceMetric, type TroubleKind, type Troubles } from '../../../service.ts';
+import { type Admitted, busy, Refusal } from './admission.ts';
+import { Call, type CallHost } from './call.ts';
+import type { Exchange, Handler } from './exchange.ts';
+import type { HttpLimits } from './limits.ts';
+import type { RequestHead, Responder } from './listener.ts';
+
+export const FAILED_REQUEST: TroubleKind = {
+  code: 'failed-request',
+  severity: 'warning',
+  costs: 'its client has got the status 500, or lost its stream',
+  remedy: 'mend your server if the error comes from it, or else report a bug',
+};
+
+/** For how long `check` shows what has happened to a request. */
+export const SHOWN_MILLIS = 60_000;
+
+const TOO_MANY_READERS = busy('too many readers wait here');
+
+const isLive = ({ method, query }: RequestHead): boolean => method === 'GET' && new URLSearchParams(query).has('live');
+
+export class Calls implements CallHost {
+  readonly via: Exchange['via'];
+  readonly limits: HttpLimits;
+  readonly handler: Handler;
+  isStopping = false;
+  bufferedBytes = 0;
+  readonly #troubles: Pick<Troubles, 'report'>;
+  /** The oldest first. */
+  readonly #calls = new Set<Call>();
+  readonly #waiting = new Set<Call>();
+  readonly #responses: Record<number, number> = {};
+  #dropped = 0;
+  #onIdle: (() => void) | null = null;
+
+  constructor(via: Exchange['via'], limits: HttpLimits, handler: Handler, troubles: Pick<Troubles, 'report'>) {
+    this.via = via;
+    this.limits = limits;
+    this.handler = handler;
+    this.#troubles = troubles;
+  }
+
+  [Symbol.iterator](): Iterator<Call> {
+    return this.#calls.values();
+  }
+
+  status(): CallsStatus {
+    return {
+      requests: this.#calls.size,
+      waitingReaders: this.#waiting.size,
+      bufferedBytes: this.bufferedBytes,
+      unsentBytes: this.#unsentBytes(),
+      slowClients: this.#dropped,
+      responses: { ...this.#responses },
+    };
+  }
+
+  /** Does not use the responder before it has returned. */
+  begin(head: RequestHead, admission: Admitted | Refusal, responder: Responder): Call {
+    let verdict = admission;
+    const waits = !(verdict instanceof Refusal) && isLive(head);
+    if (waits && this.#waiting.size >= this.limits.connections * this.limits.waitingShare) {
+      verdict = TOO_MANY_READERS;
+      this.reportFull('waiting readers');
+    }
+    const call = new Call(head, verdict, responder, this);
+    this.#calls.add(call);
+    if (waits && call.isAdmitted) this.#waiting.add(call);
+    return call;
+  }
+
+  answered(status: number): void {
+    this.#responses[status] = (this.#responses[status] ?? 0) + 1;
+  }
+
+  failed(cause: string): void {
+    this.#troubles.report(FAILED_REQUEST, 'an HTTP request failed', { cause, forMillis: SHOWN_MILLIS });
+  }
+
+  ended(call: Call): void {
+    this.#calls.delete(call);
+    this.#waiting.delete(call);
+    if (this.#calls.size === 0) this.#onIdle?.();
+  }
+
+  #unsentBytes(): number {
+    let bytes = 0;
+    for (const call of this.#calls) bytes += call.unsentBytes;
+    return bytes;
+  }
+
+  reportFull(key: string): void {
+    this.#troubles.report(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
+  }
+
+  /** To be called at each tick of the limits. */
+  dropSlow(): void {
+    const { slowMillis, tickMillis, unsentBytes } = this.limits;
+    let excess = this.#unsentBytes() - unsentBytes;
+    for (const call of this.#calls) {
+      if (!call.waitsForClient) continue;
+      const waitedMillis = call.slowTicks * tickMillis;
+      call.slowTicks += 1;
+      if (waitedMillis < slowMillis && !(excess > 0 && waitedMillis > 0 && call.unsentBytes > 0)) continue;
+      excess -= call.unsentBytes;
+      this.#dropped += 1;
+      call.timeOut();
+    }
+  }
+
+  /** Closes the handler, and answers what is in flight for as long as the limits allow. */
+  async close(): Promise<void> {
+    this.isStopping = true;
+    this.handler.close();
+    const late = setTimeout(() => {
+      for (const call of this.#calls) call.abort();
+    }, this.limits.stopMillis);
+    if (this.#calls.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    clearTimeout(late);
+  }
+}
+
+export interface CallsStatus {
+  /** Requests whose responses are not complete. */
+  readonly requests: number;
+  /** Those of them that are long polls or streams of events. */
+  readonly waitingReaders: number;
+  /** Bytes of bodies that are not answered yet. */
+  readonly bufferedBytes: number;
+  /** Bytes of responses that wait for their clients. */
+  readonly unsentBytes: number;
+  /** Requests that were ended because their clients were too slow, since the start. */
+  readonly slowClients: number;
+  /** Responses since the start, by status code. */
+  readonly responses: Readonly<Record<number, number>>;
+}
+
+export function callMetrics(status: CallsStatus): readonly ServiceMetric[] {
+  const responses = Object.entries(status.responses).map(([code, value]) => ({ labels: { code }, value }));
+  return [
+    gauge('scriptorium_http_waiting_readers', 'Open long polls and streams of events.', status.waitingReaders),
+    gauge('scriptorium_http_buffered_bytes', 'Bodies of requests that are not answered yet.', status.bufferedBytes),
+    gauge('scriptorium_http_unsent_bytes', 'Responses that wait for their clients.', status.unsentBytes),
+    counter('scriptorium_http_responses_total', 'Responses, by status code.', responses),
+    counter('scriptorium_http_slow_clients_total', 'Requests that were ended for a slow client.', status.slowClients),
+  ];
+}

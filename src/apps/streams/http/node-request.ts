@@ -1,0 +1,62 @@
+/** One request of `node:http`, at a port or in an application's server. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { ResponseHeaders } from './exchange.ts';
+import { addHeader, type RequestEvents, type RequestHead, type Responder } from './listener.ts';
+
+/** Node reads on while earlier requests of a connection are unanswered. */
+export const MAX_PIPELINED = 16;
+
+export class NodeResponder implements Responder {
+  readonly needsLength: boolean;
+  events!: RequestEvents;
+  readonly #response: ServerResponse;
+  /** The response to a pipelined request has no socket until its turn has come. */
+  readonly #socket: Socket;
+
+  constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {
+    this.needsLength = httpVersion !== '1.1';
+    this.#socket = socket;
+    this.#response = response;
+  }
+
+  respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
+    const response = this.#response;
+    if (response.headersSent) return; // by a middleware with a timeout
+    if (isLast) response.shouldKeepAlive = false;
+    if (body === null) response.writeHead(status, headers).end();
+    else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
+  }
+
+  begin(status: number, headers: ResponseHeaders, length: number | undefined): void {
+    if (length !== undefined) this.#response.setHeader('content-length', length);
+    this.#response.on('drain', () => this.events.drained());
+    this.#response.writeHead(status, headers).flushHeaders();
+  }
+
+  write(chunk: Uint8Array | string): boolean {
+    return this.#response.write(chunk);
+  }
+
+  end(): void {
+    this.#response.end();
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+}
+
+export function headOf({ method = '', url = '', httpVersion, rawHeaders }: IncomingMessage): RequestHead {
+  const headers = new Map<string, string>();
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    addHeader(headers, rawHeaders[at]!.toLowerCase(), rawHeaders[at + 1]!);
+  const mark = url.indexOf('?');
+  return {
+    isHttp10: httpVersion === '1.0',
+    method,
+    path: mark < 0 ? url : url.slice(0, mark),
+    query: mark < 0 ? '' : url.slice(mark + 1),
+    headers,
+  };
+}

@@ -1,0 +1,12 @@
+/** A parser of JavaScript, and the scopes in its trees. The build puts the libraries in the place of this file (decision 0118). */
+export { parse } from 'acorn';
+export { analyze, type Scope } from 'eslint-scope';
+export type {
+  CallExpression,
+  Function as FunctionNode,
+  Identifier,
+  MemberExpression,
+  Node,
+  Program,
+  SimpleCallExpression,
+} from 'estree';

@@ -1,0 +1,297 @@
+/**
+ * Runs a scribe, a worker or both, which know their cluster only by its peers and a secret. `startNode` and every command with
+ * `--peers` go through here; they differ only in the further options that they give to the servers.
+ */
+import { setMaxListeners } from 'node:events';
+import { hostname } from 'node:os';
+import { ScriptoriumError } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import type { PeriodicTask } from '../base/periodic-task.ts';
+import { randomHex } from '../base/random.ts';
+import { periodicJob } from '../base/troubles/periodic-job.ts';
+import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
+import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
+import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
+import type { Secret } from '../net/tls/secret.ts';
+import type { ScribeNode } from '../node/scribe/node.ts';
+import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
+import { findCluster, whyLeftBehind } from '../ops/bootstrap/finding.ts';
+import type { Peer } from '../ops/bootstrap/forming.ts';
+import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
+import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
+import { checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { Peering } from '../ops/bootstrap/peering.ts';
+import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
+import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
+import { Waiting } from '../ops/bootstrap/waiting.ts';
+import type { WorkerNode } from '../start-worker.ts';
+import type { JournalIdentity } from '../storage/journal-types.ts';
+
+const WORKER_PORT = 7120;
+const CHECK_MILLIS = 5000;
+/** The id of a scribe that was first started without an address. */
+const FIRST = 'first';
+
+/** The options of a server that follow from the peers. */
+interface Place {
+  readonly host: string;
+  readonly port: number;
+  readonly share?: PortShare | undefined;
+  readonly advertise: string | undefined;
+  readonly tls: Security;
+}
+
+interface ScribePlace extends Place {
+  readonly identity?: Partial<JournalIdentity>;
+}
+
+export interface WorkerPlace extends Place {
+  readonly workerId: string;
+  readonly clusterId: string;
+  readonly scribes: readonly string[];
+}
+
+export interface ScribeRole extends Volume {
+  start(place: ScribePlace): Promise<ScribeNode>;
+}
+
+export interface WorkerRole {
+  /** Default: that of the scribe beside it, or else a new one. */
+  readonly id?: string | undefined;
+  readonly archive: string | undefined;
+  readonly startEmptyBeside: readonly string[];
+  start(place: WorkerPlace): Promise<WorkerNode>;
+}
+
+export interface Plan {
+  readonly address: string | undefined;
+  readonly listen: string | undefined;
+  readonly peers: readonly string[];
+  /** It is closed with the servers. */
+  readonly secret: Secret | null;
+  readonly scribe: ScribeRole | null;
+  readonly worker: WorkerRole | null;
+  readonly names: OptionNames;
+  readonly log: Logger;
+}
+
+/** Two pods may have the same name, one after the other or in different namespaces. */
+export const newWorkerId = (): string =>
+  `${hostname()
+    .replace(/\..*|[^\w-]/g, '')
+    .slice(-40)}-${randomHex(2)}`;
+
+/** The address of a pod or of a host behind NAT may be none of its own, so only a loopback address is taken as it is. */
+const listeningHost = (host: string): string => (isLoopback(host) ? host : host.includes(':') ? '::' : '0.0.0.0');
+
+function listenOf({ listen }: Plan, address: string): { readonly host: string; readonly port: number } {
+  const { host, port } = splitAddress(listen ?? address);
+  return { host: listen === undefined ? listeningHost(host) : host, port };
+}
+
+/** `own` is absent without a scribe, and for one that has no address yet. Throws BAD_OPTION. */
+function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others: readonly Peer[] } {
+  const { address, listen, peers, secret, scribe, names } = plan;
+  const bad = (name: string, why: string) => new ScriptoriumError('BAD_OPTION', `${name}: ${why}`);
+  if (address !== undefined) checkReachable(address, names.address);
+  const isListed = address !== undefined && peers.includes(address);
+  if (scribe === null && peers.length === 0) throw bad(names.peers, 'it is missing; a worker alone needs the scribes');
+  if (scribe === null && isListed)
+    throw bad(names.peers, `${address} is only a worker; name only the scribes, on every node`);
+  const all = peersAt(scribe === null || address === undefined || isListed ? peers : [...peers, address], names.peers);
+  const own = scribe === null ? undefined : ownPeer(all, address ?? listen, hostname());
+  if (scribe !== null && own === undefined && all.length > 0)
+    throw bad(
+      names.peers,
+      `none of them is called like this host, ${hostname()}; say with ${names.address} which one it is`,
+    );
+  if (scribe !== null && own === undefined && listen !== undefined)
+    throw bad(names.listen, `it needs ${names.address}`);
+  const others = all.filter((peer) => peer !== own);
+  const open = others[0]?.address ?? [own?.address, listen].find((at) => at && !isLoopback(splitAddress(at).host));
+  if (secret === null && open !== undefined)
+    throw bad(names.secret, `it is needed for ${open}; \`openssl rand -hex 32\` makes one, which all nodes get`);
+  return { own, others };
+}
+
+export class Servers {
+  /** Null until it runs, or without the role. */
+  scribe: ScribeNode | null = null;
+  worker: WorkerNode | null = null;
+  /** `host:port` at which others reach these servers. A worker that was given none has it once it runs. */
+  address: string;
+  /** The worker's certificate; until it runs, the scribe's; before that, one for no cluster. */
+  security: Security = LOOPBACK_ONLY;
+  /** Resolves when all roles run. Rejects with the cause of `failed`, or with CLOSED after `stop`. */
+  readonly started: Promise<void>;
+  /** Resolves with the cause if a server cannot start or go on. Call `stop` then. */
+  readonly failed: Promise<unknown>;
+  readonly #plan: Plan;
+  readonly #peering: Peering;
+  readonly #joiner: Waiting;
+  readonly #controller = new AbortController();
+  #fail: (cause: unknown) => void = () => {};
+  #hasStarted = false;
+  #port: SharedPort | null = null;
+  #joining: Promise<void> | null = null;
+  #watch: PeriodicTask | null = null;
+  #stopping: Promise<void> | null = null;
+
+  /** Resolves when all roles run, or as soon as that depends on others. If it rejects, nothing is left running. */
+  static async start(plan: Plan): Promise<Servers> {
+    const servers = new Servers(plan);
+    try {
+      await Promise.race([servers.started, servers.#peering.waiting.begun]);
+      return servers;
+    } catch (error) {
+      await servers.stop().catch(() => {});
+      throw error;
+    }
+  }
+
+  private constructor(plan: Plan) {
+    const { own, others } = peersOf(plan);
+    const { signal } = this.#controller;
+    setMaxListeners(0, signal); // one for each peer that is being asked
+    this.#plan = plan;
+    this.address = own?.address ?? plan.address ?? '';
+    this.#peering = new Peering({ ...plan, others, signal });
+    this.#joiner = new Waiting(plan.log, signal);
+    this.failed = new Promise((resolve) => {
+      this.#fail = (cause) => void (signal.aborted || resolve(cause));
+    });
+    this.started = this.#start(own);
+    this.started.catch(this.#fail);
+  }
+
+  /** Null if all roles do their work. A scribe that has no vote yet does not, so a rolling restart waits for it. */
+  whyNotReady(): string | null {
+    if (this.#stopping !== null) return 'it was stopped';
+    const status = this.scribe?.status();
+    const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
+    if (!this.#hasStarted) return this.#peering.waiting.why ?? 'it is starting';
+    return joining ?? this.worker?.whyNotReady() ?? status?.notReady ?? null;
+  }
+
+  /** Ends what is under way, lets the worker hand over the lead, and frees the port and the directory. */
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    this.#controller.abort(new ScriptoriumError('CLOSED', 'the node was stopped'));
+    await this.started.catch(() => {});
+    this.#watch?.stop();
+    try {
+      await this.worker?.stop();
+      await this.scribe?.stop();
+    } finally {
+      await this.#joining;
+      await this.#port?.close();
+      this.#plan.secret?.close();
+    }
+  }
+
+  get #scribes(): readonly string[] {
+    return [
+      ...(this.#plan.scribe === null ? [] : [this.address]),
+      ...this.#peering.others.map(({ address }) => address),
+    ];
+  }
+
+  async #start(own: Peer | undefined): Promise<void> {
+    const { scribe, worker } = this.#plan;
+    if (scribe !== null) await this.#startScribe(scribe, own);
+    if (worker !== null) await this.#startWorker(worker);
+    this.#proceed();
+    this.#hasStarted = true;
+  }
+
+  #proceed(): void {
+    this.#peering.waiting.end();
+    this.#controller.signal.throwIfAborted();
+  }
+
+  async #startScribe(role: ScribeRole, given: Peer | undefined): Promise<void> {
+    const peering = this.#peering;
+    const at = listenOf(this.#plan, given?.address ?? '127.0.0.1:0');
+    this.#port = await openSharedPort(at);
+    const listen = { ...at, port: this.#port.port, share: this.#port.scribe };
+    const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
+    this.address = own.address;
+    const hosts = [splitAddress(own.address).host];
+    this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
+    const seat = { ...role, own, listen };
+    const mayBeMissed = given !== undefined && this.#plan.peers.length === 0 && peering.secret !== null;
+    let formatted = await readVolume(role);
+    while (formatted === null) {
+      await form(peering, seat, this.security, mayBeMissed);
+      formatted = await readVolume(role);
+    }
+    await checkOwnership(peering, seat, formatted);
+    if (peering.secret === null) await runWithoutSecret(seat, formatted);
+    else await takeFirstSecret(peering, seat, formatted);
+    const { clusterId, scribeId, storageUuid } = formatted;
+    const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
+    this.#proceed();
+    this.scribe = await role.start({ ...listen, advertise: own.address, tls, identity: { storageUuid } });
+    this.security = tls;
+    void this.scribe.failed.then(this.#fail);
+    this.#joining = this.#join(this.scribe).catch(this.#fail);
+  }
+
+  async #join(scribe: ScribeNode): Promise<void> {
+    if (!wantsToJoin(scribe.status())) return;
+    const { clusterId } = scribe;
+    const security = await this.#peering.securityOf({ clusterId, role: 'admin', id: scribe.status().scribeId });
+    await join(() => scribe.status(), { clusterId, security, scribes: this.#scribes, workers: [] }, this.#joiner);
+    if (scribe.status().state === 'ok') this.#plan.log.info({}, 'this scribe votes now');
+  }
+
+  async #startWorker({ id: given, archive, startEmptyBeside, start }: WorkerRole): Promise<void> {
+    const peering = this.#peering;
+    const id = given ?? this.scribe?.status().scribeId ?? newWorkerId();
+    if (this.scribe === null) {
+      // A port that is taken is reported now, and not once the scribes have come.
+      if (this.address !== '') await (await openSharedPort(listenOf(this.#plan, this.address))).close();
+      this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'worker', id });
+    }
+    const whyNotBegin = async (url: string): Promise<string | null> => {
+      const { whyNotEmptyStart } = await import('../ops/bootstrap/earlier-clusters.ts');
+      return await whyNotEmptyStart(url, startEmptyBeside, 'init --from', peering.names.startEmptyBeside);
+    };
+    const found = await findCluster(
+      peering,
+      this.scribe,
+      archive === undefined ? undefined : () => whyNotBegin(archive),
+    );
+    const { clusterId, localHost = '' } = found;
+    const listen = listenOf(this.#plan, this.address || addressOf(localHost, WORKER_PORT));
+    this.address ||= addressOf(isAnyHost(listen.host) ? localHost : listen.host, listen.port);
+    const tls = await peering.securityOf(
+      { clusterId, role: 'worker', id },
+      [splitAddress(this.address).host],
+      peering.log,
+    );
+    this.#proceed();
+    const scribes = this.#scribes;
+    const worker = await start({
+      ...listen,
+      share: this.#port?.worker,
+      advertise: this.address,
+      tls,
+      workerId: id,
+      clusterId,
+      scribes,
+    });
+    this.worker = worker;
+    this.security = tls;
+    void worker.failed.then(this.#fail);
+    if (peering.others.length === 0) return;
+    this.#watch = periodicJob(worker.troubles, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
+      const error = await whyLeftBehind(peering, worker, scribes.length);
+      if (error !== null) this.#fail(error);
+    });
+  }
+}

@@ -1,0 +1,142 @@
+/** The node's end of the application's calls. Answers each of them once. */
+import type { MessagePort } from 'node:worker_threads';
+import { pause, systemClock } from '../base/clock.ts';
+import { ScriptoriumError } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import { type Call, Calls } from '../node/client/calls.ts';
+import { EncodedCommands } from '../node/client/encoded-commands.ts';
+import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
+import type { Proposed } from '../node/client/results.ts';
+import type { WorkerNode } from '../start-worker.ts';
+import { packError } from './channel/errors.ts';
+import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './channel/frames.ts';
+import type { Answer, Request } from './channel/messages.ts';
+import { queriesIn } from './channel/shared-reads.ts';
+import { REQUESTS, type RequestContext, type Requests } from './requests.ts';
+import type { Servers } from './servers.ts';
+
+/** Readiness is a verdict on many things, time among them, so no event tells of it. */
+const READY_POLL_MILLIS = 20;
+
+export class Callee {
+  readonly #port: MessagePort;
+  readonly #servers: Servers;
+  readonly #log: Logger;
+  readonly #hasWorker: boolean;
+  readonly #frames: FrameWriter;
+  readonly #aborts = new Map<number, AbortController>();
+  /** Those that wait for the cluster to form. */
+  readonly #calls = new Calls();
+  readonly #early = new Set<Call<number>>();
+
+  constructor(port: MessagePort, servers: Servers, log: Logger, hasWorker: boolean) {
+    this.#port = port;
+    this.#servers = servers;
+    this.#log = log;
+    this.#hasWorker = hasWorker;
+    this.#frames = new FrameWriter(port);
+    const begin = (): void => {
+      for (const call of this.#early) call.resolve(call.remainingMillis);
+    };
+    servers.started.then(begin, () => {}); // `servers.failed` tells of that
+  }
+
+  receiveFrame(frame: Frame): void {
+    readFrame(frame, this.#begin);
+  }
+
+  async request({ id, name, input, deadlineMillis }: Request): Promise<void> {
+    const options = { deadlineMillis, signal: this.#signalOf(id) };
+    const context: RequestContext = {
+      servers: this.#servers,
+      log: this.#log,
+      signal: options.signal,
+      withWorker: (use) => this.#withWorker(options, use),
+      ready: () => this.#ready(options),
+    };
+    try {
+      this.#post({ kind: 'result', id, result: await REQUESTS[name as keyof Requests](context, input as never) });
+    } catch (error) {
+      this.#fail(id, error);
+    }
+  }
+
+  abort(id: number): void {
+    this.#aborts.get(id)?.abort();
+  }
+
+  close(why: string): void {
+    this.#calls.rejectAll(why);
+  }
+
+  readonly #begin = ({ id, flags, count, value, bytes }: Item & { readonly bytes: Buffer }): void => {
+    const signal = flags & MAY_ABORT ? this.#signalOf(id) : undefined;
+    const options = { deadlineMillis: value, signal, evenIfFull: (flags & EVEN_IF_FULL) !== 0 } as ProposeOptions;
+    const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
+    const refuse = (position: number, error: unknown): void =>
+      this.#post({ kind: 'error', id, position, error: packError(error) });
+    this.#withWorker<Proposed | null>(options, (worker, left) =>
+      flags & READS
+        ? worker.readFor(queriesIn(bytes), left, answer, refuse)
+        : worker.proposeFor(new EncodedCommands(bytes, count), left),
+    ).then(
+      (proposed) => {
+        this.#aborts.delete(id);
+        if (proposed !== null) answer(proposed.firstIndex, proposed.results);
+      },
+      (error: unknown) => this.#fail(id, error),
+    );
+  };
+
+  #withWorker<Result>(
+    options: ProposeOptions,
+    use: (worker: WorkerNode, options: ProposeOptions) => Promise<Result>,
+  ): Promise<Result> {
+    const { worker } = this.#servers;
+    if (worker !== null && this.#early.size === 0) return use(worker, options);
+    if (!this.#hasWorker) {
+      const message = 'this node is only a scribe; give it the role worker, or call through a Client';
+      return Promise.reject(new ScriptoriumError('BAD_OPTION', message));
+    }
+    return this.#wait<number>(options, (call) => {
+      this.#early.add(call);
+      call.onEnd(() => this.#early.delete(call));
+    }).then((deadlineMillis) => use(this.#servers.worker!, { ...options, deadlineMillis }));
+  }
+
+  async #ready(options: CallOptions): Promise<void> {
+    const left = await this.#wait<number>(options, async (call) => {
+      while (!call.settled && this.#servers.whyNotReady() !== null) await pause(READY_POLL_MILLIS);
+      call.resolve(call.remainingMillis);
+    });
+    await this.#servers.worker?.ready({ ...options, deadlineMillis: left });
+  }
+
+  #wait<Result>({ evenIfFull: _, ...options }: ProposeOptions, begin: (call: Call<Result>) => void): Promise<Result> {
+    return this.#calls.start(options, begin).catch((error: ScriptoriumError) => {
+      const why = error.code === 'DEADLINE_BEFORE_SEND' ? this.#servers.whyNotReady() : null;
+      throw why === null ? error : new ScriptoriumError(error.code, `the node was not ready in time: ${why}`);
+    });
+  }
+
+  #signalOf(id: number): AbortSignal {
+    const controller = new AbortController();
+    this.#aborts.set(id, controller);
+    return controller.signal;
+  }
+
+  #answer(item: Item): void {
+    if (this.#frames.isEmpty) systemClock.afterThis(this.#frames.flush);
+    this.#frames.add(item);
+  }
+
+  #fail(id: number, error: unknown): void {
+    this.#post({ kind: 'error', id, error: packError(error) });
+  }
+
+  #post(answer: Answer): void {
+    if (!('position' in answer)) this.#aborts.delete(answer.id);
+    this.#frames.flush();
+    this.#port.postMessage(answer);
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * The application's end of the calls to the node's thread. That thread numbers them, repeats them after a failover and watches
+ * their deadlines, so none of this depends on when the application's event loop runs (decision 0114).
+ */
+import type { MessagePort, TransferListItem } from 'node:worker_threads';
+import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { Batcher } from '../../net/rpc/batcher.ts';
+import { type Call, Calls } from '../../node/client/calls.ts';
+import { checkQuery } from '../../node/client/commands.ts';
+import { type CallOptions, checkCallOptions, checkProposeOptions } from '../../node/client/log-service.ts';
+import { Proposer } from '../../node/client/proposer.ts';
+import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
+import { unpackError } from './errors.ts';
+import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './frames.ts';
+import type { Answer, ToThread } from './messages.ts';
+import { SharedReads } from './shared-reads.ts';
+
+const MAX_CALL_BYTES = 128 * 1024;
+/** The thread holds at most this much for the application. Further calls wait here, in order, until their deadline. */
+const MAX_SENT_BYTES = 32 * 1024 * 1024;
+/** An estimate of what a call takes there, beside its bytes. */
+const CALL_BYTES = 512;
+/** A thread that hangs misses deadlines too. So long after one, the call is given up here. */
+const GRACE_MILLIS = 1000;
+const MAX_ID = 2 ** 30 - 1;
+const NO_BYTES = new Uint8Array(0);
+
+export interface OutgoingRequest {
+  readonly name: string;
+  readonly input: unknown;
+  readonly transfer: readonly TransferListItem[];
+  /** True if it may change something, so that its outcome is unknown without an answer. */
+  readonly writes: boolean;
+}
+
+interface Outgoing extends Item {
+  value: number;
+  readonly call: Call<unknown>;
+  readonly size: number;
+  readonly request: OutgoingRequest | null;
+  readonly reads: SharedReads | null;
+}
+
+export class Caller {
+  readonly #port: MessagePort;
+  readonly #frames: FrameWriter;
+  readonly #calls = new Calls();
+  readonly proposer = new Proposer(
+    this.#calls,
+    () => MAX_CALL_BYTES,
+    (call, { count, section }) => this.#enqueue(call as Call<unknown>, count, section, null),
+    'unnumbered',
+  );
+  readonly #reads = new Batcher<SharedReads>({
+    maxBytes: () => MAX_CALL_BYTES,
+    create: (expectedBytes) => new SharedReads(expectedBytes),
+    send: (reads, options) => this.#startReads(reads, options),
+  });
+  readonly #unsent = new Set<Outgoing>();
+  readonly #sent = new Map<number, Outgoing>();
+  #sentBytes = 0;
+  #lastId = 0;
+  #isScheduled = false;
+  /** True while calls wait for space in the thread. */
+  #isFull = false;
+  #whyClosed: string | null = null;
+
+  constructor(port: MessagePort) {
+    this.#port = port;
+    this.#frames = new FrameWriter(port);
+  }
+
+  read(query: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    try {
+      checkCallOptions(options);
+      checkQuery(query);
+    } catch (refusal) {
+      return Promise.reject(refusal); // not an async function, which would cost every query a second promise
+    }
+    return this.#reads.batchFor(ENTRY_HEADER_BYTES + query.length, options).add(query);
+  }
+
+  request(request: OutgoingRequest, options: CallOptions): Promise<unknown> {
+    this.proposer.flush();
+    return this.#calls.start(options, (call) => this.#enqueue(call, 0, NO_BYTES, request));
+  }
+
+  receiveFrame(frame: Frame): void {
+    readFrame(frame, this.#resolve);
+  }
+
+  receive(answer: Answer): void {
+    if (answer.kind === 'result') this.#take(answer.id)?.resolve(answer.result);
+    else if (answer.position === undefined) this.#take(answer.id)?.reject(unpackError(answer.error));
+    else this.#answerQuery(answer.id, answer.position, unpackError(answer.error));
+  }
+
+  /** Resolves when the calls that are open now have ended. */
+  async settled(): Promise<void> {
+    const open = [...this.#unsent, ...this.#sent.values()].filter(({ call }) => !call.settled);
+    await Promise.all(open.map(({ call }) => new Promise<void>((resolve) => call.onEnd(resolve))));
+  }
+
+  /** Further calls reject with CLOSED. */
+  close(why: string): void {
+    this.#whyClosed ??= why;
+  }
+
+  /** No answer will come any more. */
+  abandon(): void {
+    this.#whyClosed ??= 'the node was stopped';
+    this.#sent.clear();
+    this.#calls.rejectAll(this.#whyClosed);
+  }
+
+  #startReads(reads: SharedReads, options: CallOptions): void {
+    const { queries } = reads;
+    const begin = (call: Call<unknown>): void => {
+      call.onEnd(() => queries.release());
+      this.#enqueue(call, queries.count, queries.section, null, reads);
+    };
+    this.#calls.start(options, begin, undefined, checkProposeOptions).catch(reads.rejectRest);
+  }
+
+  #enqueue(
+    call: Call<unknown>,
+    count: number,
+    bytes: Uint8Array,
+    request: OutgoingRequest | null,
+    reads: SharedReads | null = null,
+  ): void {
+    if (this.#whyClosed !== null) throw new ScriptoriumError('CLOSED', this.#whyClosed);
+    const id = (this.#lastId + 1) & MAX_ID;
+    this.#lastId = id;
+    const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | (reads === null ? 0 : READS);
+    const size = (reads === null ? 1 : count) * CALL_BYTES + (request === null ? bytes.length : movedBytes(request));
+    const outgoing = { id, flags, count, value: 0, bytes, call, size, request, reads };
+    call.onEnd(() => {
+      if (this.#sent.has(id)) this.#post({ kind: 'abort', id });
+      else this.#unsent.delete(outgoing);
+    });
+    this.#unsent.add(outgoing);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (!this.#isScheduled) systemClock.afterThis(this.#flush);
+    this.#isScheduled = true;
+  }
+
+  readonly #flush = (): void => {
+    this.proposer.flush();
+    this.#reads.flush();
+    this.#isScheduled = false;
+    const now = systemClock.now();
+    for (const outgoing of this.#unsent) {
+      if (this.#sentBytes >= MAX_SENT_BYTES) break;
+      this.#unsent.delete(outgoing);
+      this.#send(outgoing, now);
+    }
+    this.#isFull = this.#unsent.size > 0;
+    this.#frames.flush();
+  };
+
+  #send(outgoing: Outgoing, now: number): void {
+    const { id, call, request } = outgoing;
+    // The rest of the caller's tick, however long, is not the cluster's fault.
+    const deadlineMillis = Math.max(1, Math.round(call.deadlineAt - (this.#isFull ? now : call.beganAt)));
+    outgoing.value = deadlineMillis;
+    if (request === null) this.#frames.add(outgoing);
+    else {
+      this.#frames.flush();
+      try {
+        this.#post({ kind: 'request', id, name: request.name, input: request.input, deadlineMillis }, request.transfer);
+      } catch (cause) {
+        call.reject(new ScriptoriumError('BAD_OPTION', `give plain data: ${(cause as Error).message}`, { cause }));
+        return;
+      }
+    }
+    call.deadlineAt = now + deadlineMillis + GRACE_MILLIS;
+    call.sent = request?.writes ?? outgoing.reads === null;
+    this.#sent.set(id, outgoing);
+    this.#sentBytes += outgoing.size;
+  }
+
+  #post(message: ToThread, transfer?: readonly TransferListItem[]): void {
+    this.#port.postMessage(message, transfer);
+  }
+
+  readonly #resolve = ({ id, flags, value, bytes }: Item): void => {
+    if (flags & READS) this.#answerQuery(id, value, bytes);
+    else this.#take(id)?.resolve({ firstIndex: value, results: bytes });
+  };
+
+  #answerQuery(id: number, position: number, answer: Uint8Array | Error): void {
+    if (this.#sent.get(id)?.reads?.answer(position, answer) === true) this.#take(id)?.resolve(null);
+  }
+
+  #take(id: number): Call<unknown> | undefined {
+    const outgoing = this.#sent.get(id);
+    this.#sent.delete(id);
+    this.#sentBytes -= outgoing?.size ?? 0;
+    if (this.#isFull) this.#schedule();
+    return outgoing?.call;
+  }
+}
+
+const movedBytes = ({ transfer }: OutgoingRequest): number =>
+  transfer.reduce((sum, moved) => sum + ('byteLength' in moved ? moved.byteLength : 0), 0);

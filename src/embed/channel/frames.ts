@@ -1,0 +1,86 @@
+/**
+ * Commands, queries and their answers, as they cross between the application's thread and the node's. Those of one tick share
+ * a frame, so the other thread wakes once. Cloning an object for each would cost more than the call itself.
+ */
+import type { MessagePort } from 'node:worker_threads';
+
+export interface Item {
+  readonly id: number;
+  readonly flags: number;
+  /** How many commands or queries the call has. */
+  readonly count: number;
+  /** Of a call: its deadline in milliseconds. Of an answer: the index of the first command, or the position of the query. */
+  readonly value: number;
+  readonly bytes: Uint8Array;
+}
+
+export const EVEN_IF_FULL = 1;
+export const MAY_ABORT = 2;
+export const READS = 4;
+
+/** A small frame travels as text, which needs no memory outside the heap. */
+export type Frame = ArrayBuffer | string;
+
+const HEADER_BYTES = 24;
+/** Whoever keeps one answer keeps its whole frame. A larger item has a frame of its own. */
+const MAX_FRAME_BYTES = 256 * 1024;
+const smallFrame = Buffer.allocUnsafeSlow(2048);
+
+export const isFrame = (message: unknown): message is Frame =>
+  typeof message === 'string' || (message as ArrayBuffer).byteLength !== undefined;
+
+export class FrameWriter {
+  readonly #port: MessagePort;
+  #items: Item[] = [];
+  #bytes = 0;
+
+  constructor(port: MessagePort) {
+    this.#port = port;
+  }
+
+  get isEmpty(): boolean {
+    return this.#bytes === 0;
+  }
+
+  /** The item's bytes must stay as they are until `flush`. */
+  add(item: Item): void {
+    const bytes = HEADER_BYTES + item.bytes.length;
+    if (this.#bytes + bytes > MAX_FRAME_BYTES) this.flush();
+    this.#items.push(item);
+    this.#bytes += bytes;
+  }
+
+  readonly flush = (): void => {
+    if (this.isEmpty) return;
+    const frame = this.#bytes <= smallFrame.length ? smallFrame : Buffer.allocUnsafeSlow(this.#bytes);
+    let at = 0;
+    for (const { id, flags, count, value, bytes } of this.#items) {
+      frame.writeInt32LE(id, at);
+      frame.writeInt32LE(flags, at + 4);
+      frame.writeInt32LE(count, at + 8);
+      frame.writeInt32LE(bytes.length, at + 12);
+      frame.writeDoubleLE(value, at + 16);
+      if (bytes.length > 0) frame.set(bytes, at + HEADER_BYTES);
+      at += HEADER_BYTES + bytes.length;
+    }
+    this.#items = [];
+    this.#bytes = 0;
+    if (frame === smallFrame) this.#port.postMessage(frame.toString('latin1', 0, at));
+    else this.#port.postMessage(frame.buffer, [frame.buffer]);
+  };
+}
+
+export function readFrame(message: Frame, visit: (item: Item & { readonly bytes: Buffer }) => void): void {
+  const frame = typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message);
+  for (let at = 0; at < frame.length; ) {
+    const end = at + HEADER_BYTES + frame.readInt32LE(at + 12);
+    visit({
+      id: frame.readInt32LE(at),
+      flags: frame.readInt32LE(at + 4),
+      count: frame.readInt32LE(at + 8),
+      value: frame.readDoubleLE(at + 16),
+      bytes: frame.subarray(at + HEADER_BYTES, end),
+    });
+    at = end;
+  }
+}

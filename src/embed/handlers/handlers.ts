@@ -1,0 +1,161 @@
+/** What a node adds to the application's own HTTP server and metrics. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { FAILED_REQUEST, SHOWN_MILLIS } from '../../apps/streams/http/calls.ts';
+import { ROOT } from '../../apps/streams/paths.ts';
+import { checkArgument, rules } from '../../base/options.ts';
+import { shown, type Troubles } from '../../base/troubles/troubles.ts';
+import type { CallOptions, LogService } from '../../node/client/log-service.ts';
+import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
+import { fromFetch, fromNode, type Incoming } from './incoming.ts';
+import {
+  type AdminHandlerOptions,
+  checkAdminOptions,
+  checkStreamsOptions,
+  type HandlerOptions,
+  type HttpHandler,
+  type MetricsRegistry,
+  type StreamsHandlerOptions,
+} from './options.ts';
+import { Registration } from './registry.ts';
+import type { HandlerRequests } from './requests.ts';
+import type { MountedStreams } from './streams.ts';
+
+const REGISTRY = rules.withMethods(
+  'a Registry of prom-client',
+  'registerMetric',
+  'getSingleMetric',
+  'removeSingleMetric',
+);
+const NOT_FOUND = plain(
+  404,
+  'not executed: there is no such path, or the handler lacks the option `prefix` or `allow`',
+);
+const FORBIDDEN = plain(403, 'this page needs the consent of the option `allow`');
+const FAILED = plain(500, "not executed: the request could not be checked; see the server's log");
+
+function send({ head, responder }: Incoming, { code, headers, body }: Page): void {
+  responder.respond(code, headers, head.method === 'HEAD' ? null : body, false);
+}
+
+/** The node's thread. */
+interface Thread {
+  request<Name extends keyof HandlerRequests>(
+    name: Name,
+    input: Parameters<HandlerRequests[Name]>[1],
+    options?: CallOptions,
+  ): Promise<Awaited<ReturnType<HandlerRequests[Name]>>>;
+}
+
+export class Handlers {
+  readonly #service: LogService;
+  readonly #thread: Thread;
+  /** The pages that the node's thread is asked for now. Requests share them, so that a flood of probes does not reach it. */
+  readonly #pages = new Map<string, Promise<Page>>();
+  readonly #registrations = new Set<Registration>();
+  #streams: MountedStreams | null = null;
+  #isStopping = false;
+
+  constructor(service: LogService, thread: Thread) {
+    this.#service = service;
+    this.#thread = thread;
+  }
+
+  /** Resolves when the requests in flight are answered. */
+  async close(): Promise<void> {
+    this.#isStopping = true;
+    for (const registration of this.#registrations) registration.remove(this.#metrics);
+    this.#registrations.clear();
+    await this.#streams?.close();
+  }
+
+  admin(options: AdminHandlerOptions): HttpHandler {
+    checkAdminOptions(options);
+    const owns = (path: string): boolean => (options.allow === undefined ? PROBES : PAGES).includes(path);
+    return this.#handler(options, owns, async (incoming, path) => {
+      const isAllowed = async (): Promise<boolean> => (await options.allow?.(incoming.request)) === true;
+      const isProbe = PROBES.includes(path);
+      if (!isProbe && !(await isAllowed())) return send(incoming, FORBIDDEN);
+      const page = await this.#page(incoming.head.method, path);
+      // The reason names peers. A probe has no credentials, at which `allow` may well throw.
+      const isHidden = isProbe && page.code >= 500 && !(await isAllowed().catch(() => false));
+      send(incoming, isHidden ? plain(page.code, 'not ready') : page);
+    });
+  }
+
+  #page(method: string, path: string): Promise<Page> {
+    if (this.#isStopping && path === '/readyz') return Promise.resolve(plain(503, 'not ready: the node is stopping'));
+    const key = `${method} ${path}`;
+    const page =
+      this.#pages.get(key) ??
+      this.#thread
+        .request('page', { method, path, streams: PROBES.includes(path) ? null : (this.#streams?.report() ?? null) })
+        .catch((error: unknown) => plain(503, `not ready: ${shown(error)}`))
+        .finally(() => this.#pages.delete(key));
+    this.#pages.set(key, page);
+    return page;
+  }
+
+  streams(options: StreamsHandlerOptions): HttpHandler {
+    checkStreamsOptions(options);
+    const owns = (path: string): boolean => path.startsWith(ROOT);
+    return this.#handler(options, owns, async (incoming, path) =>
+      (this.#streams ?? (await this.#loadStreams())).serve(incoming, path, options),
+    );
+  }
+
+  async #loadStreams(): Promise<MountedStreams> {
+    const { MountedStreams } = await import('./streams.ts');
+    if (this.#streams !== null) return this.#streams;
+    const hasLogs = (signal: AbortSignal) => this.#thread.request('hasLogs', null, { signal });
+    this.#streams = new MountedStreams({ service: this.#service, report: this.#report, hasLogs });
+    if (this.#isStopping) await this.#streams.close();
+    return this.#streams;
+  }
+
+  readonly #report: Troubles['report'] = (kind, what, options = {}) => {
+    const cause = options.cause === undefined ? undefined : shown(options.cause);
+    this.#thread.request('reportTrouble', [kind, what, { ...options, cause }]).catch(() => {}); // the node has stopped
+  };
+
+  /** `owns` and `serve` get the path without the prefix. */
+  #handler(
+    { prefix = '' }: HandlerOptions,
+    owns: (path: string) => boolean,
+    serve: (incoming: Incoming, path: string) => Promise<void>,
+  ): HttpHandler {
+    const handle = (incoming: Incoming, next = (): void => send(incoming, NOT_FOUND)): void => {
+      const path = incoming.head.path.slice(prefix.length) || '/';
+      if (!incoming.head.path.startsWith(prefix) || !owns(path)) next();
+      else
+        serve(incoming, path).catch((cause: unknown) => {
+          this.#report(FAILED_REQUEST, 'an HTTP request could not be checked', {
+            key: 'check',
+            cause,
+            forMillis: SHOWN_MILLIS,
+          });
+          send(incoming, FAILED);
+        });
+    };
+    return Object.assign(
+      (request: IncomingMessage, response: ServerResponse, next?: () => void) =>
+        handle(fromNode(request, response), next),
+      { fetch: (request: Request) => new Promise<Response>((resolve) => handle(fromFetch(request, resolve))) },
+    );
+  }
+
+  /** A node that does not answer must not cost the application its own metrics. */
+  readonly #metrics = () => this.#thread.request('metrics', this.#streams?.report() ?? null).catch(() => []);
+
+  async registerMetrics(registry: MetricsRegistry): Promise<void> {
+    checkArgument('registry', registry, REGISTRY);
+    if (this.#isStopping) return;
+    const registration = Registration.in(registry);
+    this.#registrations.add(registration);
+    await registration.add(this.#metrics);
+  }
+
+  /** Registers the metrics that the node has gained, so that the next scrape has them already. */
+  refreshMetrics(): void {
+    for (const registration of this.#registrations) void registration.add(this.#metrics);
+  }
+}

@@ -1,0 +1,58 @@
+/** The part of the handlers that runs in the node's thread. */
+import type { TroubleKind, TroubleOptions } from '../../base/troubles/troubles.ts';
+import type { ServiceMetric } from '../../net/status/services.ts';
+import type { BareWorker } from '../../node/worker/node.ts';
+import { withLabels } from '../../ops/admin/exposition.ts';
+import type { AdminNode } from '../../ops/admin/nodes.ts';
+import type { Answers } from '../../ops/admin/pages.ts';
+
+/** Streams are served in the application's thread, which sends their figures along. */
+export interface StreamsReport {
+  readonly status: object;
+  readonly metrics: readonly ServiceMetric[];
+}
+
+type Context = {
+  readonly servers: AdminNode;
+  withWorker(use: (worker: BareWorker) => Promise<boolean>): Promise<boolean>;
+};
+
+type PageInput = {
+  readonly method: string;
+  readonly path: string;
+  readonly streams: StreamsReport | null;
+};
+
+// A thread has one node.
+const ports = {};
+let answers: Promise<Answers> | null = null;
+
+function answersOf(servers: AdminNode, streams: StreamsReport | null): Promise<Answers> {
+  if (streams !== null)
+    Object.assign(ports, { http: { status: () => streams.status, metrics: () => streams.metrics } });
+  answers ??= import('../../ops/admin/nodes.ts').then(({ adminOfNode }) => adminOfNode(servers, ports));
+  return answers;
+}
+
+export const HANDLER_REQUESTS = {
+  async page({ servers }: Context, { method, path, streams }: PageInput) {
+    const { pageAt } = await import('../../ops/admin/pages.ts');
+    return await pageAt(method, path, await answersOf(servers, streams));
+  },
+
+  /** Those of the process are the application's to report. */
+  async metrics({ servers }: Context, streams: StreamsReport | null) {
+    const { eventLoopMetric } = await import('../../ops/admin/metrics.ts');
+    const own = await (await answersOf(servers, streams)).metrics();
+    return withLabels({ node: servers.address }, [eventLoopMetric(), ...own]);
+  },
+
+  hasLogs: ({ withWorker }: Context, _: null) =>
+    withWorker(async ({ requiredServices }) => requiredServices.includes('logs')),
+
+  reportTrouble({ servers }: Context, trouble: [TroubleKind, string, TroubleOptions]): void {
+    (servers.worker ?? servers.scribe?.metrics)?.troubles.report(...trouble);
+  },
+};
+
+export type HandlerRequests = typeof HANDLER_REQUESTS;

@@ -1,0 +1,21 @@
+/** What `startNode` does. */
+import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
+import { checkServerRuntime } from '../base/runtime.ts';
+import { stderrLogger } from './channel/output.ts';
+import { sourceOf } from './machine-source.ts';
+import { EmbeddedNode } from './node.ts';
+import { NodeThread } from './node-thread.ts';
+import type { NodeOptions } from './start-node.ts';
+
+export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
+  checkArgument('options', options, OBJECT);
+  const { machine, logger, ...settings } = options;
+  if (logger !== undefined) checkArgument('logger', logger, LOGGER);
+  const source = machine === undefined ? null : await sourceOf(machine, settings.secret);
+  checkServerRuntime();
+  const log = logger ?? stderrLogger(settings.address);
+  const thread = new NodeThread(settings, source, log);
+  const node = new EmbeddedNode(thread, log);
+  await thread.started;
+  return node;
+}

@@ -1,0 +1,298 @@
+/** What the application holds of an embedded node. The servers themselves run in another thread. */
+import { EventEmitter } from 'node:events';
+import { isDeepStrictEqual } from 'node:util';
+import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
+import { onAbort } from '../base/abort.ts';
+import { systemClock } from '../base/clock.ts';
+import type { Logger } from '../base/log.ts';
+import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { shown, type Trouble } from '../base/troubles/troubles.ts';
+import { checkBody, checkBytes, checkCommand } from '../node/client/commands.ts';
+import {
+  type Applied,
+  type AppliedBatch,
+  type BodyOptions,
+  type CallOptions,
+  checkCallOptions,
+  checkProposeOptions,
+  type LogService,
+  type ProposeOptions,
+} from '../node/client/log-service.ts';
+import { EMPTY_VIEW, type Leader, type Member, type View } from './channel/view.ts';
+import { Drain } from './drain.ts';
+import { Handlers } from './handlers/handlers.ts';
+import type { AdminHandlerOptions, HttpHandler, MetricsRegistry, StreamsHandlerOptions } from './handlers/options.ts';
+import { LeaderTask } from './leader-task.ts';
+import type { NodeThread } from './node-thread.ts';
+import type { NodeStatus } from './requests.ts';
+
+/** The events of an embedded node, with the arguments of their listeners. */
+export interface NodeEvents {
+  /** `node.leader` has changed. */
+  leader: [leader: Leader | null];
+  /** `node.members` has changed. */
+  members: [members: readonly Member[]];
+  /** The first trouble of a code and severity has begun in this node, or the last one is over. */
+  trouble: [trouble: Trouble & { readonly isOver: boolean }];
+  /** The node cannot go on, and has stopped. Without a listener this ends the process, so that its supervisor starts it again. */
+  error: [error: Error];
+}
+
+/** Options of `whileLeader`. */
+export interface WhileLeaderOptions {
+  /**
+   * Ends the task for good.
+   * @defaultValue none: it ends when the node stops
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Options of an embedded node's `stop`. */
+export interface StopOptions {
+  /**
+   * How long calls, consumers and tasks get to finish, in milliseconds: 0 to 600000.
+   * @defaultValue 5000 ms
+   */
+  readonly drainMillis?: number;
+}
+
+const READY_MILLIS = 60_000;
+const DRAIN_MILLIS = 5000;
+const NO_OPTIONS = {};
+const checkTaskOptions = optionsCheck<WhileLeaderOptions>({ signal: SIGNAL });
+const checkStopOptions = optionsCheck<StopOptions>({ drainMillis: integer(0, 600_000) });
+
+/** What `startNode` resolves with. Any node takes any call, and a command takes effect once, also across a failover. */
+export class EmbeddedNode<Of extends MachineType = MachineType>
+  extends EventEmitter<NodeEvents>
+  implements LogService, MachineClient<Of>
+{
+  readonly commands: MachineClient<Of>['commands'];
+  readonly queries: MachineClient<Of>['queries'];
+  readonly watch: MachineClient<Of>['watch'];
+  readonly logs: MachineClient<Of>['logs'];
+  readonly failedTimers: MachineClient<Of>['failedTimers'];
+  readonly #thread: NodeThread;
+  readonly #log: Logger;
+  readonly #drain: Drain;
+  readonly #handlers: Handlers;
+  readonly #tasks = new Set<LeaderTask>();
+  #view = EMPTY_VIEW;
+  #stopping: Promise<void> | null = null;
+
+  /** @internal */
+  constructor(thread: NodeThread, log: Logger) {
+    super();
+    this.#thread = thread;
+    this.#log = log;
+    this.#drain = new Drain(thread.caller);
+    this.#handlers = new Handlers(this, thread);
+    const done = this.#drain.add(() => void this.#handlers.close().then(done));
+    const client = machineClient<Of>(this);
+    this.commands = client.commands;
+    this.queries = client.queries;
+    this.watch = client.watch;
+    this.logs = client.logs;
+    this.failedTimers = client.failedTimers;
+    thread.observer = { viewed: (view) => this.#show(view), failed: (error) => this.#failed(error) };
+  }
+
+  /** `host:port` at which the others reach this node. */
+  get address(): string {
+    return this.#thread.address;
+  }
+
+  /** The leader that this node has last heard of. Null if it knows of none, has stopped, or is only a scribe. */
+  get leader(): Leader | null {
+    return this.#view.leader;
+  }
+
+  /** The nodes that keep the log, whether they run or not. Empty until the cluster has formed. */
+  get members(): readonly Member[] {
+    return this.#view.members;
+  }
+
+  /** What is wrong in this node now. `scriptorium check` judges the whole cluster. */
+  get troubles(): readonly Trouble[] {
+    return this.#view.troubles;
+  }
+
+  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
+    if (options?.body !== undefined) return this.#proposeWithBody(command, options);
+    return this.#thread.caller.proposer.propose(command, options);
+  }
+
+  proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#thread.caller.proposer.proposeBatch(commands, options);
+  }
+
+  proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#thread.caller.proposer.proposeEncoded(records, options);
+  }
+
+  read(query: Uint8Array, options: CallOptions = NO_OPTIONS): Promise<Uint8Array> {
+    return this.#thread.caller.read(query, options);
+  }
+
+  async readRanges(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]> {
+    checkBytes('a ticket', ticket);
+    return (await this.#thread.request('readRanges', new Uint8Array(ticket), options)).map(asBuffer);
+  }
+
+  onStop(end: () => void): () => void {
+    checkArgument('end', end, FUNCTION);
+    return this.#drain.add(end);
+  }
+
+  /**
+   * Resolves when the cluster has formed and has a leader, and this node has caught up. The default deadline is 60 s.
+   * @example await node.ready({ deadlineMillis: 30_000 });
+   * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
+   */
+  async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCallOptions(options);
+    await this.#thread.request('ready', null, { ...options, deadlineMillis: options.deadlineMillis ?? READY_MILLIS });
+  }
+
+  /**
+   * The state of this node's servers. It asks no other node.
+   * @example const httpStatus = (await node.status()).notReady === null ? 200 : 503;
+   * @throws CLOSED.
+   */
+  async status(): Promise<NodeStatus> {
+    const status = await this.#thread.request('status', null);
+    return this.#stopping === null ? status : { ...status, notReady: 'the node is stopping' };
+  }
+
+  /**
+   * A handler for the application's server with `/livez` and `/readyz`, and for those whom `allow` lets in, `/status`, `/metrics`
+   * and the dashboard at `/`. None of them changes anything.
+   * @example const handler = node.admin({ prefix: '/admin', allow: isOperator });
+   * @throws BAD_OPTION.
+   */
+  admin(options: AdminHandlerOptions = NO_OPTIONS): HttpHandler {
+    return this.#handlers.admin(options);
+  }
+
+  /**
+   * A handler for the application's server that serves named logs and events as Durable Streams, at `/v1/stream/NAME`. Mount it
+   * before any body parser. What the options do not allow gets 403.
+   * @example const handler = node.streams({ read: ['news'] });
+   * @throws BAD_OPTION.
+   */
+  streams(options: StreamsHandlerOptions): HttpHandler {
+    return this.#handlers.streams(options);
+  }
+
+  /**
+   * Adds the node's metrics to a `Registry` of prom-client until it stops, with its address as the label `node`. They are read at
+   * each scrape. Those of the process are left to the application, and so is any name that it has taken.
+   * @example await node.registerMetrics(registry);
+   * @throws BAD_OPTION.
+   */
+  registerMetrics(registry: MetricsRegistry): Promise<void> {
+    return this.#handlers.registerMetrics(registry);
+  }
+
+  /**
+   * Calls `task` whenever this node becomes the leader, and aborts its signal when it no longer is. If it returns, it is done for
+   * this term. If it throws, that is a trouble, and it is called again after a pause of up to 10 s. Resolves when it has ended for good.
+   *
+   * A node that is cut off, paused or busy learns late that it was replaced, so the tasks of two nodes can overlap. Where that
+   * matters, pass `term` along as a fencing token: whoever has seen a higher one must refuse it.
+   * @example void node.whileLeader((signal, term) => exportOrders({ signal, fence: term }));
+   * @throws BAD_OPTION.
+   */
+  async whileLeader(
+    task: (signal: AbortSignal, term: number) => unknown,
+    options: WhileLeaderOptions = NO_OPTIONS,
+  ): Promise<void> {
+    checkArgument('task', task, FUNCTION);
+    checkTaskOptions(options);
+    if (this.#stopping !== null || options.signal?.aborted === true) return;
+    const report = (error: unknown): void => void this.#thread.request('taskFailed', shown(error)).catch(() => {});
+    const running = new LeaderTask(task, report);
+    this.#tasks.add(running);
+    running.lead(this.#ownTerm);
+    let releases: (() => void)[] = [];
+    await new Promise<void>((end) => {
+      releases = [this.onStop(end), onAbort(options.signal, end)];
+    });
+    this.#tasks.delete(running);
+    await running.end();
+    for (const release of releases) release();
+  }
+
+  /**
+   * Ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error, and waits for their handlers, which may still make
+   * calls, and for the calls in flight. Then it refuses calls with CLOSED, transfers leadership and stops. If nobody takes over, it
+   * first takes a snapshot, for up to 25 s. Port and directory are free when this resolves.
+   * @example process.once('SIGTERM', () => node.stop());
+   * @throws BAD_OPTION.
+   */
+  async stop(options: StopOptions = NO_OPTIONS): Promise<void> {
+    checkStopOptions(options);
+    this.#stopping ??= this.#stop(options.drainMillis ?? DRAIN_MILLIS);
+    await this.#stopping;
+  }
+
+  /** Calls `stop`, at the end of the scope of `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #stop(drainMillis: number): Promise<void> {
+    if (!(await this.#drain.run(drainMillis)) && drainMillis > 0)
+      this.#log.warn({ drainMillis }, 'the node stops before all calls, consumers and tasks have ended');
+    await this.#thread.stop();
+    this.#show({ ...this.#view, leader: null });
+  }
+
+  #failed(error: Error): void {
+    this.#log.error({ error: error.message }, 'the node has failed');
+    if (this.#stopping !== null) return;
+    void this.stop({ drainMillis: 0 }).then(() => systemClock.soon(() => this.emit('error', error)));
+  }
+
+  async #proposeWithBody(command: Uint8Array, { body, ...all }: BodyOptions): Promise<Applied> {
+    checkProposeOptions(all);
+    checkCommand(command);
+    checkBody(body);
+    const { evenIfFull = false, ...options } = all;
+    const input = { command: new Uint8Array(command), body: new Uint8Array(body), evenIfFull };
+    const { index, result } = await this.#thread.request('proposeBody', input, options, [
+      input.command.buffer,
+      input.body.buffer,
+    ]);
+    return { index, result: asBuffer(result) };
+  }
+
+  get #ownTerm(): number | null {
+    return this.leader?.isSelf === true ? this.leader.term : null;
+  }
+
+  /** Each event has a microtask of its own, so that a listener that throws takes nothing else with it. */
+  #show(view: View): void {
+    const before = this.#view;
+    this.#view = view;
+    if (before.leader === null && view.leader !== null) this.#handlers.refreshMetrics();
+    for (const task of this.#tasks) task.lead(this.#ownTerm);
+    if (!isDeepStrictEqual(view.members, before.members)) queueMicrotask(() => this.emit('members', view.members));
+    if (!isDeepStrictEqual(view.leader, before.leader)) queueMicrotask(() => this.emit('leader', view.leader));
+    for (const trouble of onlyIn(before, view))
+      queueMicrotask(() => this.emit('trouble', { ...trouble, isOver: true }));
+    for (const trouble of onlyIn(view, before))
+      queueMicrotask(() => this.emit('trouble', { ...trouble, isOver: false }));
+  }
+}
+
+/** One trouble of each kind that only the first view has. The texts do not count: their figures change all the time. */
+function onlyIn(one: View, other: View): Iterable<Trouble> {
+  const kindOf = ({ code, severity }: Trouble): string => `${severity} ${code}`;
+  const byKind = new Map(one.troubles.map((trouble) => [kindOf(trouble), trouble]));
+  for (const trouble of other.troubles) byKind.delete(kindOf(trouble));
+  return byKind.values();
+}
+
+/** Callers get the same type from every `LogService`. */
+const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);

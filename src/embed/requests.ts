@@ -1,0 +1,63 @@
+/** What the application's thread can ask of the node's, beside commands and queries. Inputs and results are cloned. */
+import type { Logger } from '../base/log.ts';
+import { FAILING_LEADER_TASK } from '../base/troubles/kinds.ts';
+import type { ScribeStatus, WorkerStatus } from '../net/status/status.ts';
+import type { CallOptions } from '../node/client/log-service.ts';
+import type { WorkerNode } from '../start-worker.ts';
+import { HANDLER_REQUESTS } from './handlers/requests.ts';
+import type { Servers } from './servers.ts';
+
+export interface RequestContext {
+  readonly servers: Servers;
+  readonly log: Logger;
+  /** Aborted if the caller stops waiting. */
+  readonly signal: AbortSignal;
+  /** Calls `use` once the worker runs, with what is left of the deadline. Else rejects at the deadline, and says why. */
+  withWorker<Result>(use: (worker: WorkerNode, options: CallOptions) => Promise<Result>): Promise<Result>;
+  ready(): Promise<void>;
+}
+
+/** What `status` of an embedded node resolves with. */
+export interface NodeStatus {
+  /** Why the node cannot serve now; null if it can. For a readiness probe. */
+  readonly notReady: string | null;
+  /** What `scriptorium status --json` shows of the scribe; null until it runs, or without that role. */
+  readonly scribe: ScribeStatus | null;
+  /** The same for the worker. */
+  readonly worker: WorkerStatus | null;
+}
+
+interface BodyInput {
+  readonly command: Uint8Array;
+  readonly body: Uint8Array;
+  readonly evenIfFull: boolean;
+}
+
+export const REQUESTS = {
+  ...HANDLER_REQUESTS,
+
+  ready: ({ ready }: RequestContext, _: null) => ready(),
+
+  status: ({ servers }: RequestContext, _: null): NodeStatus => ({
+    notReady: servers.whyNotReady(),
+    scribe: servers.scribe?.status() ?? null,
+    worker: servers.worker?.status() ?? null,
+  }),
+
+  taskFailed: ({ servers }: RequestContext, cause: string) =>
+    servers.worker?.troubles.report(FAILING_LEADER_TASK, 'a task of whileLeader has thrown', {
+      cause,
+      forMillis: 30_000,
+    }),
+
+  proposeBody: ({ withWorker }: RequestContext, { command, ...rest }: BodyInput) =>
+    withWorker(async (worker, options) => {
+      const { index, result } = await worker.propose(command, { ...options, ...rest });
+      return { index, result: new Uint8Array(result) }; // a view would be cloned with all that is around it
+    }),
+
+  readRanges: ({ withWorker }: RequestContext, ticket: Uint8Array) =>
+    withWorker((worker, options) => worker.readRanges(ticket, options)),
+} satisfies Record<string, (context: RequestContext, input: never) => unknown>;
+
+export type Requests = typeof REQUESTS;

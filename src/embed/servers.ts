@@ -1,0 +1,105 @@
+/** Checks the settings of a node, and starts its scribe and its worker in this thread. */
+import { resolve } from 'node:path';
+import type { Logger } from '../base/log.ts';
+import { ANYTHING, BOOLEAN, checkArgument, oneOf, optionsCheck, type Rule, rule, TEXT } from '../base/options.ts';
+import { checkServerRuntime } from '../base/runtime.ts';
+import { workerTiming } from '../core/timing.ts';
+import { ADDRESS, CLUSTER_ID } from '../net/rpc/option-rules.ts';
+import type { Bundle } from '../node/machine/code.ts';
+import { ScribeNode } from '../node/scribe/node.ts';
+import { WORKER_RULES } from '../node/worker/options.ts';
+import { proposalLimits } from '../node/worker/proposals/batch-limits.ts';
+import type { OptionNames } from '../ops/bootstrap/peers.ts';
+import { ARCHIVE, WorkerNode } from '../start-worker.ts';
+import { type ScribeRole, Servers, type WorkerRole } from './by-peers.ts';
+import type { NodeSettings } from './settings.ts';
+
+export type { NodeSettings, Servers };
+
+const NAMES: OptionNames = {
+  directory: 'directory',
+  address: 'address',
+  listen: 'listen',
+  peers: 'peers',
+  secret: 'secret',
+  startEmptyBeside: 'startEmptyBeside',
+};
+
+const arrayOf = (expected: string, each: Rule, min = 0): Rule =>
+  rule(expected, (value) => Array.isArray(value) && value.length >= min && value.every(each.accepts));
+
+const checkSettings = optionsCheck<NodeSettings>({
+  directory: TEXT,
+  address: ADDRESS,
+  listen: ADDRESS,
+  peers: arrayOf('an array of host:port', ADDRESS),
+  secret: ANYTHING, // a rule would quote it
+  roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
+  machine: ANYTHING,
+  archive: ARCHIVE,
+  startEmptyBeside: arrayOf('an array of cluster ids', CLUSTER_ID),
+  allowBuffered: BOOLEAN,
+  zone: WORKER_RULES.zone,
+  leaderZone: WORKER_RULES.leaderZone,
+  electionTimeoutMillis: WORKER_RULES.electionTimeoutMillis,
+  leaseMillis: WORKER_RULES.leaseMillis,
+  snapshotLogBytes: WORKER_RULES.snapshotLogBytes,
+  retainLogBytes: WORKER_RULES.retainLogBytes,
+  maxBatchBytes: WORKER_RULES.maxBatchBytes,
+  maxBatchesInFlight: WORKER_RULES.maxBatchesInFlight,
+});
+
+interface Context {
+  readonly log: Logger;
+  /** The code of `machine.module`, if it is bundled already. */
+  readonly bundle?: Bundle | undefined;
+}
+
+/** Resolves when the servers run, or as soon as that depends on the peers. What fails later goes to `failed`. */
+export async function startServers(settings: NodeSettings, context: Context): Promise<Servers> {
+  checkSettings(settings);
+  workerTiming(settings);
+  proposalLimits(settings);
+  checkServerRuntime();
+  const { address, listen, peers = [], secret, roles = ['scribe', 'worker'] } = settings;
+  if (!roles.includes('scribe')) checkArgument('address', address, ADDRESS);
+  return await Servers.start({
+    address,
+    listen,
+    peers,
+    scribe: roles.includes('scribe') ? scribeOf(settings, context) : null,
+    worker: roles.includes('worker') ? workerOf(settings, context) : null,
+    secret: secret === undefined ? null : await (await import('../net/tls/secret.ts')).Secret.from(secret),
+    names: NAMES,
+    log: context.log,
+  });
+}
+
+function scribeOf(settings: NodeSettings, { log: logger }: Context): ScribeRole {
+  const { directory, allowBuffered = false, zone, electionTimeoutMillis, leaseMillis: maxLeaseMillis = 0 } = settings;
+  checkArgument('directory', directory, TEXT);
+  const volume = { directory: resolve(directory!), allowBuffered };
+  const timing = { maxLeaseMillis, ...(electionTimeoutMillis !== undefined && { electionTimeoutMillis }) };
+  return { ...volume, start: (place) => ScribeNode.start({ ...place, ...volume, ...timing, zone, logger }) };
+}
+
+function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): WorkerRole {
+  const {
+    directory,
+    allowBuffered,
+    address,
+    listen,
+    peers,
+    secret,
+    roles,
+    machine,
+    startEmptyBeside = [],
+    ...options
+  } = settings;
+  checkArgument('machine', machine, WORKER_RULES.machine);
+  return {
+    archive: options.archive?.url,
+    startEmptyBeside,
+    start: (place) => WorkerNode.start({ ...place, ...options, machine: machine!, logger }, bundle && { bundle }),
+  };
+}

@@ -1,0 +1,39 @@
+/** Loads what a node needs only when one is started. */
+import type { MachineType } from '../apps/typed/client/machine-client.ts';
+import type { Logger } from '../base/log.ts';
+import type { MachineOptions } from '../node/machine/host.ts';
+import { installedFile } from './installed.ts';
+import type { EmbeddedNode } from './node.ts';
+import type { NodeSettings } from './servers.ts';
+
+/** Options of `startNode`. */
+export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
+  /**
+   * What `defineMachine` has returned, the file URL of a state machine's module, or options such as `NAMED_LOGS`.
+   * @defaultValue none, for a node that is only a scribe
+   */
+  readonly machine?: Of | URL | MachineOptions;
+  /**
+   * Is called in the application's thread. The node never waits for it.
+   * @defaultValue warnings and errors go to standard error
+   */
+  readonly logger?: Logger;
+}
+
+/**
+ * Starts a scribe and a worker in a thread of this process. The same call forms the cluster, joins it, restarts, or replaces a lost
+ * disk. It resolves once the port listens, and does not wait for peers: `ready` does, and calls do until their deadline.
+ * A node without peers that is restarted with other code first deploys that, for up to 30 s.
+ * @example
+ *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
+ *   await node.commands.hold({ seat: 'A1', user: 'ada' });
+ * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be bundled.
+ * What fails later is the node's event `error`.
+ */
+export async function startNode<Of extends MachineType = MachineType>(
+  options: NodeOptions<Of>,
+): Promise<EmbeddedNode<Of>> {
+  // No bundler follows this import, so a node always runs from the installed files, which its threads need.
+  const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);
+  return await launch(options);
+}

@@ -1,0 +1,60 @@
+/** The thread in which an embedded node runs its scribe and its worker, so that a busy application delays neither. */
+import { setEnvironmentData, workerData } from 'node:worker_threads';
+import { systemClock } from '../base/clock.ts';
+import { shown } from '../base/troubles/troubles.ts';
+import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
+import { Callee } from './callee.ts';
+import { packError } from './channel/errors.ts';
+import { type Frame, isFrame } from './channel/frames.ts';
+import type { FromThread, ToThread } from './channel/messages.ts';
+import { redirectOutput } from './channel/output.ts';
+import type { ThreadData } from './node-thread.ts';
+import { ownCodeRuns, restartsAlone } from './own-code.ts';
+import { type Servers, startServers } from './servers.ts';
+import { watchServers } from './watch-servers.ts';
+
+const { port, unread, settings, source } = workerData as ThreadData;
+const log = redirectOutput(port, unread);
+const post = (message: FromThread): void => port.postMessage(message);
+const fail = (error: unknown): void => post({ kind: 'failed', error: packError(error) });
+/** Ends this thread alone, after the last answers have left. */
+const end = (): void => void systemClock.soon(() => process.exit());
+
+async function start(): Promise<Servers> {
+  if (source === null) return startServers(settings, { log });
+  const { bundle, module, ...machine } = source;
+  const mayDeploy = machine.version === undefined && restartsAlone(settings);
+  const servers = await startServers(
+    { ...settings, machine: { ...machine, module: new URL(module) } },
+    { log, bundle },
+  );
+  if (mayDeploy) await ownCodeRuns(servers);
+  return servers;
+}
+
+function serve(servers: Servers): void {
+  const callee = new Callee(port, servers, log, settings.roles?.includes('worker') ?? true);
+  const stop = async (why: string): Promise<void> => {
+    callee.close(why);
+    await servers.stop();
+    end();
+  };
+  port.on('message', (message: Frame | ToThread) => {
+    if (isFrame(message)) callee.receiveFrame(message);
+    else if (message.kind === 'request') void callee.request(message);
+    else if (message.kind === 'abort') callee.abort(message.id);
+    else void stop('the node was stopped');
+  });
+  post({ kind: 'started', address: servers.address });
+  watchServers(servers, (view) => post({ kind: 'view', view }));
+  void servers.failed.then((cause) => {
+    fail(cause);
+    return stop(`the node has failed: ${shown(cause)}`);
+  });
+}
+
+setEnvironmentData(SHARES_PROCESS, true);
+start().then(serve, (error: unknown) => {
+  fail(error);
+  end();
+});

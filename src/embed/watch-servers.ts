@@ -1,0 +1,52 @@
+/** In the node's thread: notices what the application has events for. */
+import { isDeepStrictEqual } from 'node:util';
+import { onChange } from '../base/changes.ts';
+import { idleClock, systemClock } from '../base/clock.ts';
+import { membersOf, votersOf } from '../core/quorum.ts';
+import type { Configuration } from '../core/types.ts';
+import { hostAndPort } from '../net/address.ts';
+import { EMPTY_VIEW, type Member, type View } from './channel/view.ts';
+import type { Servers } from './servers.ts';
+
+/** For what nobody announces: a leader's long silence, what services work out from their figures, the members without a worker. */
+const JUDGE_MILLIS = 1000;
+
+/** Calls `tell` with each new view, until the thread ends. */
+export function watchServers(servers: Servers, tell: (view: View) => void): void {
+  let told = EMPTY_VIEW;
+  let isScheduled = false;
+  const compare = (): void => {
+    isScheduled = false;
+    const view = viewOf(servers, told);
+    if (!isDeepStrictEqual(view, told)) tell(view);
+    told = view;
+  };
+  const changed = (): void => {
+    if (!isScheduled) systemClock.afterThis(compare);
+    isScheduled = true;
+  };
+  const judge = (): void => {
+    changed();
+    idleClock.setTimer(JUDGE_MILLIS, judge);
+  };
+  onChange(changed);
+  servers.started.then(changed, changed);
+  judge();
+}
+
+function viewOf(servers: Servers, before: View): View {
+  const [worker, scribe] = [servers.worker?.summary, servers.scribe?.summary];
+  const { leader = null, leads = false } = worker?.clusterView ?? {};
+  const configuration = worker?.configuration ?? scribe?.configuration;
+  return {
+    leader: leader && { address: hostAndPort(leader.address), term: leader.term, isSelf: leads },
+    members: configuration === undefined ? before.members : membersIn(configuration),
+    troubles: [...new Set([...(worker?.troubles ?? []), ...(scribe?.troubles ?? [])])],
+  };
+}
+
+const membersIn = (configuration: Configuration): Member[] =>
+  membersOf(configuration).map(({ address, storageUuid }) => ({
+    address,
+    isVoter: votersOf(configuration).some((voter) => voter.storageUuid === storageUuid),
+  }));

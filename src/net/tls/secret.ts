@@ -1,0 +1,87 @@
+/** The shared secret of a cluster. Its holder is the certificate authority, so each server certifies itself. */
+import { readFile } from 'node:fs/promises';
+import { isUint8Array } from 'node:util/types';
+import { idleClock, systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { Security } from '../security.ts';
+import type { CertifiedName } from './certified-name.ts';
+import { type CertificateFiles, Credentials } from './credentials.ts';
+import { type CertificateRequest, type CertificateWithKey, deriveAuthority, issueCertificate } from './issue.ts';
+
+/** Whoever has seen a certificate can try out secrets at leisure, so a password will not do. */
+const MIN_BYTES = 32;
+/** A link is closed when the certificate that opened it ends. A short life protects nothing: the holder has the secret. */
+const DAYS = 365;
+const RENEW_MILLIS = 24 * 3600 * 1000;
+/** Timers do not follow the wall clock, which may jump. */
+const CHECK_MILLIS = 60_000;
+
+interface OwnSecurity extends Security {
+  readonly credentials: Credentials;
+}
+
+export class Secret {
+  readonly #authority: CertificateWithKey;
+  /** Each ends the renewal of a certificate. Null once closed. */
+  #renewals: Map<Credentials, () => void> | null = new Map();
+
+  private constructor(authority: CertificateWithKey) {
+    this.#authority = authority;
+  }
+
+  /** White space around the secret does not count, so a file and its text are the same secret. Rejects with BAD_OPTION. */
+  static async from(given: string | Uint8Array, subject = 'secret: it'): Promise<Secret> {
+    const bad = (why: string) =>
+      new ScriptoriumError('BAD_OPTION', `${subject} ${why}; \`openssl rand -hex 32\` makes a secret`);
+    if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
+    const text = Buffer.from(given).toString('latin1');
+    // Random bytes may happen to end in white space. They must not be too few for that.
+    const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
+    if (length < MIN_BYTES) throw bad(`has ${length} bytes, and ${MIN_BYTES} are needed`);
+    return new Secret(await deriveAuthority(Buffer.from(text.trim(), 'latin1')));
+  }
+
+  static async read(path: string): Promise<Secret> {
+    const bytes = await readFile(path).catch((cause: Error) => {
+      throw new ScriptoriumError('BAD_OPTION', `--secret-file: cannot read ${path}: ${cause.message}`, { cause });
+    });
+    return await Secret.from(bytes, `--secret-file: ${path}`);
+  }
+
+  /** Ends the renewal of all certificates. */
+  close(): void {
+    for (const cancel of this.#renewals?.values() ?? []) cancel();
+    this.#renewals = null;
+  }
+
+  async issue(request: CertificateRequest): Promise<CertificateFiles> {
+    const { certificate, key } = await issueCertificate(this.#authority, request);
+    return { key, certificates: certificate, bundle: this.#authority.certificate };
+  }
+
+  async renew(credentials: Credentials, name: CertifiedName, hosts: readonly string[]): Promise<void> {
+    credentials.replace(await this.issue({ name, hosts, days: DAYS }));
+  }
+
+  /** A certificate that stays in memory, and is renewed every day until `close`. */
+  async securityOf(name: CertifiedName, hosts: readonly string[], log: Logger): Promise<OwnSecurity> {
+    let issuedMillis = systemClock.wallMillis();
+    const credentials = Credentials.inMemory(await this.issue({ name, hosts, days: DAYS }), log);
+    const check = async (): Promise<void> => {
+      const now = systemClock.wallMillis();
+      try {
+        if (now >= issuedMillis && now < issuedMillis + RENEW_MILLIS) return;
+        await this.renew(credentials, credentials.name, hosts);
+        issuedMillis = now;
+      } catch (error) {
+        log.warn({ error: String(error) }, 'the certificate of this server could not be renewed');
+      } finally {
+        later();
+      }
+    };
+    const later = () => this.#renewals?.set(credentials, idleClock.setTimer(CHECK_MILLIS, check));
+    later();
+    return { credentials, insecure: false };
+  }
+}

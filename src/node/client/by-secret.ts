@@ -1,0 +1,54 @@
+/** A client that has the cluster's secret certifies itself. For that it needs the cluster's id, which a worker's certificate has. */
+import { once } from 'node:events';
+import type { TLSSocket } from 'node:tls';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { silentLogger } from '../../base/log.ts';
+import { randomHex } from '../../base/random.ts';
+import { workerAt } from '../../net/address.ts';
+import { openStream } from '../../net/links/transport/ws.ts';
+import type { OpenedSecurity } from '../../net/security.ts';
+import { nameIn } from '../../net/tls/certified-name.ts';
+import type { Credentials } from '../../net/tls/credentials.ts';
+import { explainTls, isAboutCertificates } from '../../net/tls/explain.ts';
+import { Secret } from '../../net/tls/secret.ts';
+import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import type { LeaderFinderOptions } from './leader-finder.ts';
+
+export type ClientSecurity = OpenedSecurity & Pick<LeaderFinderOptions, 'beforeDial'>;
+
+/** Without `wanted`, the client keeps to the cluster that answers first. Rejects with BAD_OPTION. */
+export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTER): Promise<ClientSecurity> {
+  const secret = await Secret.from(given);
+  const name = { clusterId: wanted, role: 'client', id: `client-${randomHex(4)}` } as const;
+  const security = await secret.securityOf(name, [], silentLogger);
+  const { credentials } = security;
+  let certified: Promise<void> | null = null;
+  const beforeDial = async (address: string, signal: AbortSignal): Promise<void> => {
+    if (certified === null) {
+      const clusterId = await clusterAt(address, credentials, signal);
+      if (wanted !== ANY_CLUSTER && wanted !== clusterId)
+        throw new ScriptoriumError('WRONG_CLUSTER', `${address}: it belongs to cluster ${clusterId}, not to ${wanted}`);
+      certified ??= secret.renew(credentials, { ...name, clusterId }, []);
+    }
+    await certified;
+    if (signal.aborted) throw new ScriptoriumError('UNREACHABLE', `${address}: no answer in time`);
+  };
+  return { security, release: () => secret.close(), beforeDial };
+}
+
+async function clusterAt(address: string, credentials: Credentials, signal: AbortSignal): Promise<string> {
+  const socket = openStream(workerAt(address), credentials, false) as TLSSocket;
+  socket.on('error', () => {}); // the worker turns this certificate away
+  try {
+    await once(socket, 'secureConnect', { signal });
+    const name = nameIn(socket.getPeerX509Certificate()!);
+    if (name?.role !== 'worker' || name.clusterId === ANY_CLUSTER) throw new Error('no worker is there');
+    return name.clusterId;
+  } catch (cause) {
+    const code = isAboutCertificates(cause as Error) ? 'BAD_CERTIFICATE' : 'UNREACHABLE';
+    const why = explainTls(cause as Error).replace('of an unknown authority', 'not of this secret');
+    throw new ScriptoriumError(code, `${address}: ${signal.aborted ? 'no answer in time' : why}`, { cause });
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,27 @@
+/** Amazon's client for S3 is an optional peer: it is as large as all else that this package installs. */
+import { ScriptoriumError } from '../../../base/errors.ts';
+
+export type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3';
+
+export type Sdk = typeof import('@aws-sdk/client-s3');
+
+export const S3_SDK = '@aws-sdk/client-s3';
+
+export const MISSING_SDK = `s3:// needs Amazon's client: run \`npm install ${S3_SDK}\` where scriptorium is installed, and start again`;
+
+/** It takes long to load and much memory, so only a process that uses a bucket loads it. Rejects with `code` if it is missing. */
+export async function loadSdk(code: 'BAD_OPTION' | 'STORE_FAILED'): Promise<Sdk> {
+  // Its warning of what later versions will need would stand between the JSON lines of a server's log.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
+  try {
+    return await import('@aws-sdk/client-s3');
+  } catch (cause) {
+    if (!String(Object(cause).code).endsWith('MODULE_NOT_FOUND')) throw cause;
+    throw new ScriptoriumError(code, MISSING_SDK, { outcome: 'not-executed', cause });
+  }
+}
+
+/** Rejects with BAD_OPTION if `url` names a bucket, and the client is missing. */
+export async function checkSdkFor(url: string | undefined): Promise<void> {
+  if (url?.startsWith('s3://')) await loadSdk('BAD_OPTION');
+}

@@ -1,0 +1,208 @@
+/** Reads one log: by index, forwards, backwards, and its checkpoint. */
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
+import { BatchCursor } from '../wire/batch/batch.ts';
+import { checkpointSublog, type StoredCheckpoint } from './checkpoints.ts';
+import { CutWatch, type LogState } from './log-state.ts';
+
+/** Options of `read`. */
+export interface ReadOptions {
+  /**
+   * Index of the first entry that is wanted.
+   * @defaultValue `firstIndex`; with `reverse`, `lastIndex`
+   */
+  readonly from?: number;
+  /**
+   * Maximum number of entries.
+   * @defaultValue all
+   */
+  readonly limit?: number;
+  /**
+   * Go from newer entries to older ones.
+   * @defaultValue false
+   */
+  readonly reverse?: boolean;
+}
+
+/** What `read` and `follow` yield. */
+export interface LogEntry {
+  /** The entry's place in its log, from 1. */
+  readonly index: number;
+  /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * What `saveCheckpoint` has stored. Iterate over it for its pieces, each checked before it is yielded. That throws CORRUPT,
+ * IO_ERROR, CLOSED, or RANGE_GONE if a newer checkpoint has replaced this one.
+ */
+export interface Checkpoint extends AsyncIterable<Uint8Array> {
+  /** The last entry that it stands for. The log goes on with the next. */
+  readonly index: number;
+  /** Size of all pieces together. */
+  readonly byteLength: number;
+}
+
+/** How a reader waits at the end of the log. */
+interface Following {
+  isOver(): boolean;
+  changed(): Promise<void>;
+}
+
+const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1), reverse: BOOLEAN });
+const ANY_INDEX = integer(0);
+
+/** Reads grow from one size to the other: one entry is read quickly, and so is a whole log. */
+const FIRST_CHUNK_BYTES = 64 * 1024;
+const MAX_CHUNK_BYTES = 1024 * 1024;
+const grown = (chunkBytes: number): number => Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
+
+/**
+ * Reads the batches from the entry `index` on. A truncation may take away some of them meanwhile, and leave that entry: then
+ * the cursor is empty, and the caller decides again.
+ */
+async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes: number): Promise<BatchCursor> {
+  try {
+    return new BatchCursor(await log.source.read(log.sublog, index, maxBytes));
+  } catch (error) {
+    if (!cuts.isBehind) throw error;
+    return new BatchCursor(new Uint8Array(0));
+  }
+}
+
+export async function* readForwards(
+  log: LogState,
+  cuts: CutWatch,
+  from: number,
+  to: number,
+  following?: Following,
+): AsyncGenerator<LogEntry, void, undefined> {
+  let [next, last, chunkBytes] = [from, to, FIRST_CHUNK_BYTES];
+  while (next <= last && !following?.isOver()) {
+    if (cuts.isBehind) {
+      const kept = cuts.catchUp(next - 1);
+      if (following === undefined) last = Math.min(last, kept);
+    } else if (following !== undefined && next > log.lastIndex) {
+      await following.changed();
+    } else {
+      const cursor = await readChunk(log, cuts, next, chunkBytes);
+      chunkBytes = grown(chunkBytes);
+      for (let bytes = cursor.next(); bytes !== null && !cuts.isBehind; bytes = cursor.next()) {
+        if (cursor.index < next) continue;
+        if (cursor.index > last || following?.isOver()) return;
+        // The journal knows a little earlier than the log what is durable. Nobody gets an entry above `lastIndex`.
+        if (cursor.index > log.lastIndex) break;
+        yield { index: cursor.index, bytes };
+        next = cursor.index + 1;
+      }
+    }
+  }
+}
+
+async function* readBackwards(
+  log: LogState,
+  cuts: CutWatch,
+  from: number,
+  to: number,
+): AsyncGenerator<LogEntry, void, undefined> {
+  for (let next = from, chunkBytes = FIRST_CHUNK_BYTES; next >= to; chunkBytes = grown(chunkBytes)) {
+    const batches = log.source.readThrough(log.sublog, next, chunkBytes).finally(() => cuts.catchUp(from));
+    const cursor = new BatchCursor(await batches);
+    const entries: Uint8Array[] = [];
+    for (let bytes = cursor.next(); bytes !== null && cursor.index <= next; bytes = cursor.next()) {
+      if (cursor.index >= to) entries.push(bytes);
+    }
+    for (const bytes of entries.reverse()) {
+      cuts.catchUp(from);
+      yield { index: next--, bytes };
+    }
+  }
+}
+
+async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredCheckpoint): AsyncGenerator<Uint8Array> {
+  const explain = (cause: unknown): never => {
+    if (!isScriptoriumError(cause)) throw cause;
+    const why = log.checkpoint?.firstPiece === firstPiece ? cause.message : 'a newer one has replaced it';
+    throw new ScriptoriumError(cause.code, `the checkpoint of log ${log.sublog} cannot be read: ${why}`, { cause });
+  };
+  for (let next = firstPiece; next <= lastPiece; ) {
+    // One batch at a time, so that no read reaches into an unfinished checkpoint, which may go at any time.
+    const cursor = new BatchCursor(await log.source.read(checkpointSublog(log.sublog), next, 0).catch(explain));
+    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield bytes;
+    next = cursor.index + 1;
+  }
+}
+
+/** The calls that read one log. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
+export class LogReader {
+  readonly #log: LogState;
+
+  /** @internal */
+  constructor(log: LogState) {
+    this.#log = log;
+  }
+
+  /** Index of the oldest entry that was not dropped; if there is none, of the next one. */
+  get firstIndex(): number {
+    return this.#log.firstIndex;
+  }
+
+  /** Index of the last durable entry, or `firstIndex - 1` if the log has no entry. */
+  get lastIndex(): number {
+    return this.#log.lastIndex;
+  }
+
+  /** A copy of the last durable value, or null. Truncations and checkpoints leave it as it is. */
+  get value(): Uint8Array | null {
+    return this.#log.value?.length ? Buffer.from(this.#log.value) : null;
+  }
+
+  /** The newest complete checkpoint, or null. */
+  get checkpoint(): Checkpoint | null {
+    const log = this.#log;
+    const stored = log.checkpoint;
+    if (stored === null) return null;
+    return {
+      index: log.firstIndex - 1,
+      byteLength: stored.bytes,
+      [Symbol.asyncIterator]: () => readPieces(log, stored),
+    };
+  }
+
+  /**
+   * Resolves with the bytes of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`.
+   * @example const newest = await log.get(log.lastIndex);
+   * @throws RANGE_GONE if the entry's segment is released meanwhile; CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   */
+  async get(index: number): Promise<Uint8Array | null> {
+    checkArgument('index', index, ANY_INDEX);
+    const log = this.#log;
+    if (index < log.firstIndex || index > log.lastIndex) return null;
+    const cuts = new CutWatch(log);
+    const cursor = await readChunk(log, cuts, index, 0);
+    if (cuts.catchUp(0) < index) return null;
+    let bytes = cursor.next();
+    while (bytes !== null && cursor.index < index) bytes = cursor.next();
+    return bytes ?? this.get(index);
+  }
+
+  /**
+   * Yields the entries that the log has at the time of the call, in order or in reverse.
+   * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
+   * @throws RANGE_GONE if the next entry was dropped, or, with `nextIndex`, if one that the reader has passed was cut off;
+   * CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   */
+  read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
+    checkReadOptions(options);
+    const log = this.#log;
+    const { firstIndex, lastIndex } = log;
+    const {
+      reverse = false,
+      limit = Number.POSITIVE_INFINITY,
+      from = reverse ? Number.POSITIVE_INFINITY : firstIndex,
+    } = options;
+    if (!reverse) return readForwards(log, new CutWatch(log), from, Math.min(lastIndex, from + limit - 1));
+    const newest = Math.min(from, lastIndex);
+    return readBackwards(log, new CutWatch(log), newest, Math.max(Math.min(from, firstIndex), newest - limit + 1));
+  }
+}

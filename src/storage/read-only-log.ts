@@ -1,0 +1,73 @@
+/** The logs of a directory as they were at one time, read beside their writer. */
+import { resolve } from 'node:path';
+import { addon, type NativeView } from '../base/addon/addon.ts';
+import { checkArgument } from '../base/options.ts';
+import { LOG_NUMBER, visibleLogs } from './checkpoints.ts';
+import { promising } from './journal-errors.ts';
+import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
+import { LogReader } from './log-reader.ts';
+import { type LogSource, LogState } from './log-state.ts';
+
+const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };
+
+/**
+ * What `DurableLog.openReadOnly` gives: log 0 as it was then. Open it again for newer entries. The writer keeps nothing for
+ * it, so a read fails with RANGE_GONE if the writer has dropped or moved the entries since, and released their segment.
+ */
+export class ReadOnlyLog extends LogReader {
+  readonly #view: NativeView;
+  readonly #source: LogSource;
+  readonly #numbers: readonly number[];
+
+  private constructor(view: NativeView, states: ReadonlyMap<number, SublogState>) {
+    const source: LogSource = {
+      sublog: (sublog) => states.get(sublog) ?? UNUSED,
+      read: (sublog, index, maxBytes) => promising(() => view.read(sublog, index, maxBytes, false)),
+      readThrough: (sublog, index, maxBytes) => promising(() => view.read(sublog, index, maxBytes, true)),
+    };
+    super(new LogState(source, 0));
+    this.#view = view;
+    this.#source = source;
+    this.#numbers = [...states.keys()];
+  }
+
+  /** @internal */
+  static async open(directory: string): Promise<ReadOnlyLog> {
+    const view = new (addon().NativeView)();
+    const states = await promising(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
+    return new ReadOnlyLog(view, new Map(states.map((state) => [state.sublog, state])));
+  }
+
+  /**
+   * The log with this number, as it was at the same time.
+   * @example const first = await log.sublog(7).get(1);
+   * @throws BAD_OPTION.
+   */
+  sublog(number: number): LogReader {
+    checkArgument('number', number, LOG_NUMBER);
+    return new LogReader(new LogState(this.#source, number));
+  }
+
+  /**
+   * Numbers of all logs in the directory, in ascending order.
+   * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
+   * @throws Never.
+   */
+  sublogs(): number[] {
+    return visibleLogs(this.#numbers);
+  }
+
+  /**
+   * Frees the memory of the index. Later reads reject with CLOSED.
+   * @example await log.close();
+   * @throws Never.
+   */
+  async close(): Promise<void> {
+    this.#view.close();
+  }
+
+  /** Calls `close`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

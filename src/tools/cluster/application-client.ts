@@ -1,0 +1,81 @@
+/** Has the applications of `node-main.ts` make calls on their embedded nodes, by turns. It never repeats what may have been executed. */
+import { once } from 'node:events';
+import { Agent, request } from 'node:http';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as pause } from 'node:timers/promises';
+import { deserialize, serialize } from 'node:v8';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { type PackedError, unpackError } from '../../embed/channel/errors.ts';
+import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../../node/client/log-service.ts';
+
+export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'readRanges';
+
+export interface Outcome {
+  readonly value?: object;
+  /** Those of a batch, whose errors would lose their codes in `value`. */
+  readonly results?: readonly (Uint8Array | PackedError)[];
+  readonly error?: PackedError;
+}
+
+/** After the deadline, so that a node that runs says itself how a call has ended. */
+const GRACE_MILLIS = 250;
+const RETRY_MILLIS = 20;
+const GONE = ['UNREACHABLE', 'CLOSED', 'CONNECTION_LOST'];
+
+export function applicationClient(addresses: readonly string[], answered: () => void) {
+  const agent = new Agent({ keepAlive: true });
+  let turn = 0;
+  let isClosed = false;
+
+  async function attempt(method: Method, input: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
+    const url = `http://${addresses[turn++ % addresses.length]}/call/${method}`;
+    const sent = request(url, { agent, method: 'POST', signal }).on('error', () => {});
+    const late = setTimeout(() => sent.destroy(), options.deadlineMillis! + GRACE_MILLIS);
+    const { value, results, error }: Outcome = await once(sent.end(serialize([input, options])), 'response')
+      .then(async ([response]) => deserialize(await buffer(response)))
+      .finally(() => clearTimeout(late))
+      .catch((cause: NodeJS.ErrnoException) => {
+        const isHarmless = cause.code === 'ECONNREFUSED' || method.startsWith('read');
+        const code = signal?.aborted ? 'ABORTED' : isHarmless ? 'UNREACHABLE' : 'CONNECTION_LOST';
+        throw new ScriptoriumError(code, `${url}: ${cause.message}`, {
+          outcome: isHarmless ? 'not-executed' : 'unknown',
+        });
+      });
+    if (error !== undefined) throw unpackError(error);
+    answered();
+    return results
+      ? { ...value, results: results.map((it) => (it instanceof Uint8Array ? it : unpackError(it))) }
+      : value;
+  }
+
+  const caller =
+    (method: Method) =>
+    async (input: unknown, options: CallOptions = {}): Promise<never> => {
+      const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
+      for (; !isClosed; await pause(RETRY_MILLIS)) {
+        const deadlineMillis = Math.ceil(end - performance.now());
+        if (deadlineMillis < 1) throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'no application takes the call');
+        try {
+          return (await attempt(method, input, { ...options, deadlineMillis })) as never;
+        } catch (cause) {
+          if (!isScriptoriumError(cause) || !GONE.includes(cause.code)) throw cause;
+          // Callers take CLOSED for the end of their own client.
+          if (cause.outcome !== 'not-executed') throw new ScriptoriumError('CONNECTION_LOST', cause.message, { cause });
+        }
+      }
+      throw new ScriptoriumError('CLOSED', 'the client was closed');
+    };
+
+  const service: LogService = {
+    propose: caller('propose'),
+    proposeBatch: caller('proposeBatch'),
+    proposeEncoded: caller('proposeEncoded'),
+    read: caller('read'),
+    readRanges: caller('readRanges'),
+  };
+  const close = async (): Promise<void> => {
+    isClosed = true;
+    agent.destroy();
+  };
+  return { ...service, close };
+}

@@ -1,0 +1,101 @@
+/** A cluster to be harmed, of three applications that call `startNode`. Each id names a scribe, a worker and their one process. */
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { randomHex } from '../../base/random.ts';
+import { isStable } from '../../core/membership.ts';
+import { isVoter } from '../../core/quorum.ts';
+import type { NodeSettings } from '../../embed/settings.ts';
+import { splitAddress } from '../../net/address.ts';
+import { freePorts } from '../../net/free-ports.ts';
+import { peersAt } from '../../ops/bootstrap/peers.ts';
+import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { Cluster, type ClusterOptions, makeHome } from './cluster.ts';
+import { scriptorium } from './command.ts';
+import { until } from './until.ts';
+
+interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk' | 'logDirectory'> {
+  readonly machineOptions: unknown;
+  readonly settings: NodeSettings;
+}
+
+const NODES = 3;
+const program = join(import.meta.dirname, 'node-main.js');
+
+export class NodeCluster extends Cluster {
+  declare readonly options: Cluster['options'] & Pick<NodeClusterOptions, 'machineOptions' | 'settings'>;
+  readonly #secretFile = join(this.machineDirectory, 'secret');
+  readonly #peers = this.scribes.map(({ address }) => address);
+  readonly #starting = new Map<string, Promise<void>>();
+
+  /** Resolves when the nodes have formed a cluster, and an operator has a certificate and a cluster file for it. */
+  static async form(options: NodeClusterOptions): Promise<NodeCluster> {
+    const { scratch, directory, disk } = await makeHome(options);
+    const free = (await freePorts(3 * NODES)).map((port) => `127.0.0.1:${port}`);
+    const nodes = peersAt(free.splice(0, NODES)).map(({ scribeId: id, address }) => ({
+      id,
+      address,
+      http: free.pop()!,
+    }));
+    const scribes = nodes.map(({ id, address, http }) => {
+      return { id, address, admin: `${http}/scribe`, behind: free.pop()!, directory: join(directory, id) };
+    });
+    const workers = nodes.map((node) => ({ ...node, admin: `${node.http}/worker`, redis: '' }));
+    const layout = { clusterId: '', directory, scribes, workers };
+    const cluster = new NodeCluster(layout, { ...options, program, tls: true }, scratch, disk);
+    try {
+      await cluster.#form();
+      return cluster;
+    } catch (error) {
+      await cluster.end();
+      throw error;
+    }
+  }
+
+  async #form(): Promise<void> {
+    writeFileSync(this.#secretFile, randomHex(32), { mode: 0o600 });
+    await this.startRelays();
+    await this.startAll();
+    await this.agreedLeader();
+    const where = ['--peers', this.#peers.join(), '--secret-file', this.#secretFile, '--out-dir', this.directory];
+    const { code, stderr } = await scriptorium('certificate', 'from-secret', 'stress', '--role', 'admin', ...where);
+    if (code !== 0) throw new Error(`certificate: ${stderr}`);
+    this.clusterId = (await readClusterFile(this.clusterFile)).clusterId;
+  }
+
+  /** Starts the node, unless it runs or is starting. */
+  override async startScribe(id: string): Promise<void> {
+    if (!this.isRunning(id) && !this.#starting.has(id))
+      this.#starting.set(
+        id,
+        this.#start(id).finally(() => this.#starting.delete(id)),
+      );
+    await this.#starting.get(id);
+  }
+
+  override startWorker(id: string): Promise<void> {
+    return this.startScribe(id);
+  }
+
+  /** Nobody tells the cluster. */
+  override async replaceDisk(id: string): Promise<void> {
+    await this.process(id).killHard();
+    rmSync(join(this.directory, id), { recursive: true });
+    await this.startScribe(id);
+    await until(`${id} to take the place of its former self`, async () => {
+      const status = await this.scribeStatus(id);
+      if (status === undefined) return undefined;
+      const { configuration, storageUuid, commitIndex } = status;
+      const isSettled = isStable(configuration) && commitIndex >= configuration.index;
+      return (isSettled && isVoter(configuration, storageUuid)) || undefined;
+    });
+  }
+
+  #start(id: string): Promise<void> {
+    const { address, behind: listen, directory } = this.scribes.find((it) => it.id === id)!;
+    const http = splitAddress(this.workers.find((it) => it.id === id)!.http).port;
+    const machine = { module: pathToFileURL(this.options.machine!), options: this.options.machineOptions };
+    const own = { directory, address, listen, peers: this.#peers, secretFile: this.#secretFile, machine, http };
+    return this.launch(id, [JSON.stringify({ ...this.options.settings, ...own })]);
+  }
+}

@@ -1,0 +1,52 @@
+/** An application that embeds a node, and lets `stress` use it over HTTP. It has no protection, so it listens on loopback. */
+import { readFileSync, writeSync } from 'node:fs';
+import { createServer, type IncomingMessage } from 'node:http';
+import { buffer } from 'node:stream/consumers';
+import { deserialize, serialize } from 'node:v8';
+import { packError } from '../../embed/channel/errors.ts';
+import { startNode } from '../../index.ts';
+import { listen } from '../../net/listen.ts';
+import type { Method, Outcome } from './application-client.ts';
+import { until } from './until.ts';
+
+const { http, secretFile, machine, ...settings } = JSON.parse(process.argv[2]!);
+const line = (level: string) => (fields: object, message: string) =>
+  void writeSync(1, `${JSON.stringify({ level, time: new Date(), ...fields, message })}\n`);
+
+process.once('disconnect', () => process.exit(1));
+const node = await startNode({
+  ...settings,
+  secret: readFileSync(secretFile),
+  machine: { ...machine, module: new URL(machine.module) },
+  logger: { debug() {}, info: line('info'), warn: line('warn'), error: line('error') },
+});
+process.once('SIGTERM', () => node.stop().then(() => process.exit(0)));
+
+async function call(method: Method, request: IncomingMessage, signal: AbortSignal): Promise<Outcome> {
+  const [input, options] = deserialize(await buffer(request));
+  const value = await node[method](input, { ...options, signal });
+  if (!('results' in value)) return { value };
+  return { value, results: value.results.map((it) => (it instanceof Error ? packError(it) : it)) };
+}
+
+async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
+  const [, what, detail] = request.url!.split('/');
+  if (what === 'scribe' || what === 'worker') return JSON.stringify((await node.status())[what]);
+  if (what === 'block') return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(detail));
+  return serialize(await call(detail as Method, request, signal).catch((error) => ({ error: packError(error) })));
+}
+
+const streams = node.streams({ read: () => true, write: () => true });
+const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+  if (request.url!.startsWith('/v1/')) return streams(request, response);
+  const left = new AbortController();
+  response.once('close', () => response.writableEnded || left.abort());
+  answer(request, left.signal).then(
+    (bytes) => response.end(bytes),
+    () => response.destroy(),
+  );
+});
+await listen(server, '127.0.0.1', http);
+// A scribe that refuses its directory must end this process before it counts as started.
+await until('the scribe to run', async () => (await node.status()).scribe ?? undefined);
+process.send!('ready');

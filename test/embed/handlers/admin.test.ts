@@ -1,0 +1,105 @@
+/** The admin pages and the metrics of real nodes, in the server and the registry of an application. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { collectDefaultMetrics, Registry } from 'prom-client';
+import type { HttpRequest } from '../../../src/index.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
+import { parseExposition } from '../../ops/admin/exposition-parser.ts';
+import { ask, express, freeAddress, listen, newNode, SERVERS } from './servers.ts';
+
+const allow = ({ headers }: HttpRequest): boolean => headers.authorization === 'Bearer ops';
+const OPS = { headers: { authorization: 'Bearer ops' } };
+const peers = [await freeAddress(), await freeAddress(), await freeAddress()];
+const node = await newNode({ machine: new URL('../../../src/tools/load/counter.js', import.meta.url) });
+const forming = await newNode({ address: peers[0]!, peers, secret: '0123456789abcdef'.repeat(4) });
+after(() => Promise.all([node.stop(), forming.stop()]));
+await node.ready();
+
+for (const [server, mount] of Object.entries(SERVERS))
+  test(`${server}: all but the probes need the consent of the application`, async (context) => {
+    const base = await listen(
+      context,
+      mount((options) => node.admin({ ...options, allow })),
+    );
+    const paths = ['/livez', '/readyz', '', '/', '/status', '/metrics?x', '/cluster', '/x/status'];
+    const codes = (init?: RequestInit) =>
+      Promise.all(paths.map(async (path) => (await fetch(base + path, init)).status));
+    assert.deepEqual(await codes(), [200, 200, 403, 403, 403, 403, 403, 404]);
+    assert.deepEqual(await codes(OPS), [200, 200, 200, 200, 200, 200, 200, 404]);
+  });
+
+test("without `allow` there are only the probes, and other paths stay the application's", async (context) => {
+  assert.equal((await ask(node.admin(), '/status', OPS)).status, 404);
+  const base = await listen(context, express().use(node.admin()));
+  assert.match(await (await fetch(new URL('/', base))).text(), /Cannot GET/);
+});
+
+test('a node that waits for its peers lives, and names them only to those who are allowed', async () => {
+  const admin = forming.admin({ allow });
+  assert.equal((await ask(admin, '/livez')).status, 200);
+  const probe = await ask(admin, '/readyz');
+  assert.deepEqual([probe.status, await probe.text()], [503, 'not ready\n']);
+  assert.match(await (await ask(admin, '/readyz', OPS)).text(), /^not ready: ./);
+  assert.equal((await ask(admin, '/cluster', OPS)).status, 503);
+});
+
+test('a state machine without named logs gets no request for a stream', async () => {
+  assert.equal((await ask(node.streams({ read: [], write: ['a'] }), '/v1/stream/a', { method: 'PUT' })).status, 501);
+});
+
+test('the dashboard finds its figures below a prefix, with and without a slash', NEEDS_BROWSER, async (context) => {
+  const base = await listen(
+    context,
+    SERVERS.Hono(() => node.admin({ allow: () => true })),
+  );
+  await withPage(async (page) => {
+    for (const url of [base, `${base}/`]) {
+      await page.goto(url);
+      await page.locator('#workers .state').waitFor();
+    }
+  });
+});
+
+test('/metrics has each family and each series once, for both roles', async () => {
+  const families = parseExposition(await (await ask(node.admin({ allow }), '/metrics', OPS)).text());
+  const terms = families.filter(({ name }) => name === 'scriptorium_term');
+  assert.deepEqual(
+    terms.map(({ samples }) => samples.map(({ labels }) => labels.role)),
+    [['scribe', 'worker']],
+  );
+});
+
+test("nodes share the application's registry until they stop", async () => {
+  const registry = new Registry();
+  const waiting = ask(forming.streams({ read: ['a'] }), '/v1/stream/a');
+  for (const each of [forming, node, node]) await each.registerMetrics(registry);
+  collectDefaultMetrics({ register: registry }); // throws if a name is taken
+  const ready = async () => (await registry.metrics()).match(/^scriptorium_ready.*role="node".*/gm);
+  const lines = [forming, node].map(
+    ({ address }, value) => `scriptorium_ready{node="${address}",role="node"} ${value}`,
+  );
+  assert.deepEqual(await ready(), lines);
+  assert.match(
+    await registry.metrics(),
+    /^scriptorium_scribe_sync_duration_seconds_bucket\{node=.*le="\+Inf"\} [1-9]/m,
+  );
+  registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
+  assert.match(await registry.metrics(), /^scriptorium_worker_leaderships_total\{/m);
+
+  await forming.stop();
+  assert.equal((await waiting).status, 503, 'a request that has waited for the cluster ends too');
+  assert.deepEqual(await ready(), lines.slice(1));
+  await node.stop();
+  assert.doesNotMatch(await registry.metrics(), /scriptorium/);
+  assert.match(await registry.metrics(), /^process_open_fds \d/m);
+
+  await using next = await newNode();
+  await next.registerMetrics(registry);
+  await next.ready();
+  await ask(next.streams({ read: [] }), '/v1/stream/a');
+  await until(
+    'a metric that came later',
+    async () => /http_responses_total.*"403"/.exec(await registry.metrics()) ?? undefined,
+  );
+});

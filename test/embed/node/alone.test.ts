@@ -1,0 +1,152 @@
+/** An embedded node without peers: calls, tasks, stops, and the process around it. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { silentLogger } from '../../../src/base/log.ts';
+import { startNode } from '../../../src/index.ts';
+import { residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
+import { temporaryDirectory, writeTree } from '../../harness/temporary.ts';
+import { block, deferred, LONG_DEADLINE, start, TALLY } from './rig.ts';
+import tally from './tally.ts';
+
+const directory = temporaryDirectory();
+
+test('one node', async (context) => {
+  await using node = await startNode({ directory, machine: tally, logger: silentLogger });
+  await node.ready();
+
+  await context.test('has the types of its machine, and errors keep what they say', async () => {
+    assert.equal((await node.commands.tick()) satisfies number, 1);
+    await assert.rejects(node.commands.refuse(), { name: 'Refusal', code: 'NO' });
+    // @ts-expect-error: it takes a number
+    await assert.rejects(node.commands.order('1'), {
+      code: 'INVALID_INPUT',
+      issues: [{ message: 'no number', path: [] }],
+    });
+    const [wrong, beside] = [node.read(Buffer.of(255)), node.queries.count()];
+    await assert.rejects(wrong, { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
+    assert.equal(await beside, 1);
+    await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
+    await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
+  });
+
+  await context.test('carries bodies', async () => {
+    const [log, bytes] = [node.logs.log('large'), randomBytes(2 ** 21)];
+    await log.append(bytes);
+    for await (const record of log.follow()) return assert.ok(bytes.equals(record.bytes));
+  });
+
+  await context.test('lets no deadline pass because the application was blocked', async () => {
+    const sent = node.commands.tick(undefined, { deadlineMillis: 1000 });
+    await setImmediate();
+    const unsent = node.queries.count(undefined, { deadlineMillis: 1000 });
+    block(2100);
+    assert.deepEqual([await sent, await unsent], [2, 2]);
+  });
+
+  await context.test('does not take the memory of the application for state, which would count twice', async () => {
+    const needed = async (): Promise<number> => {
+      block(300); // the meter looks four times a second, after it has answered
+      for (let call = 0; call < 2; call++) await node.queries.count();
+      const { share, limitBytes } = (await node.status()).worker!.memory!;
+      return share * limitBytes;
+    };
+    const ballast = Buffer.alloc(2 ** 28, 1);
+    const beyond = (await needed()) - residentBytes();
+    assert.ok(beyond < ballast.length / 2, `${beyond} bytes beyond what the process has`);
+  });
+
+  await context.test('calls a task again that has thrown, and tells of the trouble', async () => {
+    const [trouble, ending] = [once(node, 'trouble'), new AbortController()];
+    let runs = 0;
+    await node.whileLeader(() => (++runs < 3 ? assert.fail('no mail') : ending.abort()), { signal: ending.signal });
+    const [{ code, detail, isOver }] = await trouble;
+    assert.deepEqual([runs, code, detail, isOver], [3, 'failing-leader-task', 'no mail', false]);
+    assert.ok((await node.status()).worker?.troubles?.some((one) => one.code === code));
+  });
+
+  await context.test('ends all loops at a stop, and serves their handlers until they are done', async () => {
+    await node.commands.order(7);
+    const [allBegun, stopping] = [deferred(), deferred()];
+    let begun = 0;
+    const handle = async (): Promise<void> => {
+      if (++begun === 6) allBegun.resolve();
+      await stopping.promise;
+      for (let call = 0; call < 10; call++) await node.commands.tick();
+    };
+    const each = async <Item>(items: AsyncIterable<Item>, use: (item: Item) => unknown = handle) => {
+      for await (const item of items) await use(item);
+    };
+    const { jobs } = node.logs;
+    const idle = node.logs.log('idle');
+    const loops = Promise.all([
+      jobs.group('work').work(handle),
+      each(jobs.group('consume').consume(), (message) => handle().then(() => message.ack())),
+      each(jobs.follow()),
+      each(node.logs.follow({ prefix: 'jobs' })),
+      each(node.watch.count()),
+      node.whileLeader(handle),
+      each(idle.group('consume').consume()),
+      idle.group('receive').receive({ waitMillis: 600_000 }),
+      ...Array.from({ length: 200 }, () => each(idle.follow())),
+    ]);
+    await allBegun.promise;
+    const stopped = node.stop({ drainMillis: 600_000 });
+    assert.equal((await node.status()).notReady, 'the node is stopping');
+    stopping.resolve();
+    await Promise.all([loops, stopped]);
+    await assert.rejects(node.queries.count(), { code: 'CLOSED', outcome: 'not-executed' });
+    await assert.rejects(each(jobs.follow()), { code: 'CLOSED' });
+  });
+});
+
+test('a stop answers the calls before it, and does not wait for a caller that never ends', async () => {
+  await using node = (await start({ directory })).node;
+  await node.ready();
+  for (const group of ['work', 'consume']) assert.equal((await node.logs.jobs.group(group).status())?.pending, 0);
+  const first = node.commands.tick(undefined, LONG_DEADLINE);
+  const forEver = async (): Promise<void> => {
+    for (;;) await node.commands.tick();
+  };
+  await Promise.all([
+    assert.rejects(forEver, { code: 'CLOSED', outcome: 'not-executed' }),
+    node.stop({ drainMillis: 600_000 }),
+  ]);
+  assert.equal(await first, 63);
+});
+
+function run(code: string, ...flags: string[]): unknown {
+  const program = `import { startNode } from '${new URL('../../../src/index.js', import.meta.url)}';
+    const node = await startNode({ directory: '${temporaryDirectory()}', machine: new URL('${TALLY}') });
+    await node.ready();
+    ${code}`;
+  const options = { encoding: 'utf8', timeout: 120_000 } as const;
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [...flags, '--input-type=module', '-e', program],
+    options,
+  );
+  return { status, stdout, stderr };
+}
+
+test('a program ends by itself after a stop, which is bounded; only warnings are printed, and its flags stay its own', () => {
+  const preload = join(writeTree({ 'preload.cjs': "require('fs').writeSync(1, 'loaded')" }), 'preload.cjs');
+  assert.deepEqual(run('node.onStop(() => {}); await node.stop({ drainMillis: 1 });', '--expose-gc', '-r', preload), {
+    status: 0,
+    stdout: 'loaded',
+    stderr:
+      'scriptorium node warning: the node stops before all calls, consumers and tasks have ended { drainMillis: 1 }\n',
+  });
+});
+
+test('a program can exit in the middle of its writes', () => {
+  const code = `for (let writer = 1; writer < 9; writer++) void (async () => {
+      while (await node.commands.tick(undefined, { deadlineMillis: 60000 + writer }) < 100);
+      process.exit(7);
+    })();`;
+  assert.deepEqual(run(code), { status: 7, stdout: '', stderr: '' });
+});

@@ -1,0 +1,99 @@
+/** The application's end of the calls, with the test in the place of the node's thread. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { Caller } from '../../../src/embed/channel/caller.ts';
+import { packError, unpackError } from '../../../src/embed/channel/errors.ts';
+import { type Frame, type Item, readFrame } from '../../../src/embed/channel/frames.ts';
+import { Calls } from '../../../src/node/client/calls.ts';
+import { block } from './rig.ts';
+
+function open(context: TestContext) {
+  const { port1, port2 } = new MessageChannel();
+  const caller = new Caller(port1);
+  context.after(() => caller.abandon());
+  const sent = async (): Promise<unknown[]> => {
+    await setImmediate();
+    const messages = [];
+    for (let next = receiveMessageOnPort(port2); next; next = receiveMessageOnPort(port2)) messages.push(next.message);
+    return messages;
+  };
+  return { caller, sent };
+}
+
+function itemsIn(frame: unknown): Item[] {
+  const items: Item[] = [];
+  readFrame(frame as Frame, (item) => items.push(item));
+  return items;
+}
+
+test('the calls of a tick share a frame; an abort withdraws a call, or follows it', async (context) => {
+  const { caller, sent } = open(context);
+  const [early, late] = [new AbortController(), new AbortController()];
+  const ends = [
+    assert.rejects(caller.proposer.proposeBatch([Buffer.of(1)], { signal: early.signal }), { outcome: 'not-executed' }),
+    assert.rejects(caller.proposer.proposeBatch([Buffer.of(255)], { signal: late.signal }), { code: 'ABORTED' }),
+    assert.rejects(caller.read(Buffer.of(3), { signal: late.signal }), { outcome: 'not-executed' }),
+  ];
+  early.abort();
+  const frames = (await sent()).map(itemsIn);
+  assert.deepEqual(
+    frames.map((items) => items.map(({ bytes }) => bytes.at(-1))),
+    [[255, 3]],
+  );
+  late.abort();
+  assert.deepEqual(
+    await sent(),
+    frames.flat().map(({ id }) => ({ kind: 'abort', id })),
+  );
+  await Promise.all(ends);
+});
+
+test('a thread that hangs gets a bounded number of bytes, and each call ends with a true outcome', async (context) => {
+  const { caller, sent } = open(context);
+  const write = (_: unknown, at: number) =>
+    caller.proposer
+      .propose(Buffer.alloc(2 ** 20, at), { deadlineMillis: at === 32 ? 60_000 : 1 })
+      .catch(({ outcome }) => outcome);
+  const outcomes = Array.from({ length: 34 }, write);
+  const items = (await sent()).flatMap(itemsIn);
+  assert.equal(items.length, 32);
+  assert.deepEqual([await outcomes[31], await outcomes[33]], ['unknown', 'not-executed']);
+  await sent();
+  caller.receive({ kind: 'error', id: items[0]!.id, error: packError('late') });
+  assert.deepEqual(
+    (await sent()).flatMap(itemsIn).map(({ bytes }) => bytes.at(-1)),
+    [32],
+  );
+});
+
+test('an answer that arrives while a handler blocks the event loop is read before its deadline is judged', async () => {
+  const answer = new Calls().start({ deadlineMillis: 500 }, (call) => {
+    // Due with the timer that checks deadlines, and right after it.
+    setTimeout(() => {
+      block(500);
+      void setImmediate().then(() => call.resolve('in time'));
+    }, 20);
+    block(25);
+  });
+  assert.equal(await answer, 'in time');
+});
+
+test('an error keeps its class, fields and causes, whatever is in them', () => {
+  const cause = Object.assign(new Error('inner'), { code: 7, call() {} });
+  const error = new ScriptoriumError('INDEX_TAKEN', 'outer', { outcome: 'unknown', nextIndex: 5, cause });
+  cause.cause = error;
+  const copy = unpackError(structuredClone(packError(error)));
+  assert.ok(copy instanceof ScriptoriumError);
+  assert.deepEqual([{ ...copy }, copy.message, (copy.cause as typeof cause).code], [{ ...error }, 'outer', 7]);
+});
+
+test('warnings that nobody reads any more do not end the process', () => {
+  const code = `import('${new URL('../../../src/embed/channel/output.js', import.meta.url)}').then(({ stderrLogger }) => {
+    for (const millis of [1, 20, 40]) setTimeout(() => stderrLogger().warn({}, '.'.repeat(2 ** 17)), millis);
+  })`;
+  execFileSync('bash', ['-o', 'pipefail', '-c', '"$0" -e "$1" 2>&1 | true', process.execPath, code]);
+});

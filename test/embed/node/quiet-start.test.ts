@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { unavailableView } from '../../../src/node/worker/health/cluster-view.ts';
+import { Readiness } from '../../../src/node/worker/health/readiness.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+
+test('a worker gives the others time to start before it warns of them', () => {
+  const [clock, warnings] = [new ManualClock(), [] as string[]];
+  const scribes = [{ scribeId: 'a', storageUuid: '1', address: 'a:1', isReached: false }];
+  const standing = { ...unavailableView(new ScriptoriumError('NO_QUORUM', 'no quorum')), scribes, applied: 0 };
+  new Readiness(() => standing, { ...silentLogger, warn: (_, message) => warnings.push(message) }, clock).start();
+  clock.advance(30_000);
+  assert.deepEqual(warnings, []);
+  clock.advance(2000);
+  assert.deepEqual(warnings, ['scribe lost', 'quorum lost']);
+});

@@ -1,0 +1,34 @@
+import { once } from 'node:events';
+import type { Worker } from 'node:worker_threads';
+import { type EmbeddedNode, type NodeEvents, type NodeOptions, startNode } from '../../../src/index.ts';
+import type tally from './tally.ts';
+
+export type Node = EmbeddedNode<typeof tally>;
+
+export const TALLY = new URL('./tally.js', import.meta.url);
+/** A busy host must not fail a test. */
+export const LONG_DEADLINE = { deadlineMillis: 60_000 };
+
+export async function start(options: NodeOptions<typeof tally>): Promise<{ node: Node; thread: Worker }> {
+  let thread!: Worker;
+  const note = (worker: Worker): void => {
+    thread = worker;
+  };
+  process.on('worker', note);
+  const node = await startNode<typeof tally>({ machine: TALLY, ...options }).finally(() => process.off('worker', note));
+  return { node, thread };
+}
+
+export async function told(node: Node, event: keyof NodeEvents, holds: () => unknown): Promise<void> {
+  while (!holds()) await once(node, event);
+}
+
+export const block = (millis: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
+
+export function deferred(): { promise: Promise<void>; resolve(): void } {
+  let resolve!: () => void;
+  const promise = new Promise<void>((settle) => {
+    resolve = settle;
+  });
+  return { promise, resolve };
+}

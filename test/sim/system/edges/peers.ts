@@ -1,0 +1,47 @@
+/** What peers learn of each other by TLS: the name in a scribe's certificate, and the answer of one that is not formatted. */
+import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
+import type { CertifiedName } from '../../../../src/net/tls/certified-name.ts';
+import { NO_CLUSTER } from '../../../../src/ops/bootstrap/asking.ts';
+import type { Answer, Peer } from '../../../../src/ops/bootstrap/forming.ts';
+import type { Process } from './process.ts';
+
+const answers = new WeakMap<Process, () => Answer>();
+const names = new WeakMap<Process, CertifiedName>();
+
+export function secretOf(owner: Process): object {
+  const securityOf = async (name: CertifiedName) => {
+    if (name.role === 'scribe') names.set(owner, name);
+    return LOOPBACK_ONLY;
+  };
+  return { Secret: { from: async () => ({ securityOf, close() {} }) } };
+}
+
+export const sharedPorts = {
+  openSharedPort: async ({ port }: { readonly port: number }) => ({
+    port,
+    scribe: { role: 'scribe' },
+    worker: { role: 'worker' },
+    async close() {},
+  }),
+};
+
+export function askingOf(owner: Process): object {
+  const { network, random } = owner.world;
+  const answerOf = (peer: Peer): Answer => {
+    const asked = network.scribeAt(peer.address);
+    if (asked === null || asked.isCutOff || owner.isCutOff) return { ...peer, kind: 'silent', why: 'not in time' };
+    const { clusterId, id } = names.get(asked)!;
+    return clusterId === NO_CLUSTER ? answers.get(asked)!() : { ...peer, scribeId: id, kind: 'formatted', clusterId };
+  };
+  return {
+    NO_CLUSTER,
+    async answerPeers({ host, port }: { readonly host: string; readonly port: number }, answer: () => Answer) {
+      answers.set(owner, answer);
+      return network.hold(owner, `${host}:${port}`);
+    },
+    async ask(peer: Peer) {
+      const answer = await owner.later(random.skewed(1, 200), () => answerOf(peer));
+      return await owner.later(random.skewed(1, 200), () => answer);
+    },
+  };
+}

@@ -1,0 +1,47 @@
+/** Each rule by which a node may vote or serve is left out once. */
+import type { SystemMutant } from './mutants.ts';
+
+const patch = (file: string, find: string, replace: string) => [{ file: `ops/bootstrap/${file}.js`, find, replace }];
+
+export const NODE_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a blank directory is formatted as its former self',
+    scenario: 'wipedNode',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: patch(
+      'volume',
+      'await formatNonVoter(step,',
+      `const [seen] = await peering.statusesOf(await peering.ask(), step.clusterId);
+      await formatScribe({ ...step, schema: 1, createdMillis: 0, scribes: seen.configuration.scribes },`,
+    ),
+  },
+  {
+    name: 'a worker stays in a cluster that most of its peers are not in',
+    scenario: 'wipedNode',
+    caughtBy: 'second-cluster-serves',
+    seed: 1,
+    patches: patch('finding', 'if (theirs === clusterId)', 'if (true)'),
+  },
+  {
+    name: 'a directory at a new address is not suspected to be a copy',
+    scenario: 'grownNode',
+    caughtBy: 'copy-votes',
+    seed: 1,
+    patches: patch('ownership', 'if (hasMoved)', 'if (false)'),
+  },
+  {
+    name: 'a copy from before the cluster has grown is its only voter',
+    scenario: 'grownNode',
+    caughtBy: 'copy-votes',
+    seed: 1,
+    patches: patch('ownership', 'commitIndex > lastIndex', 'false'),
+  },
+  {
+    name: 'a joining scribe is not told that the only voter has moved',
+    scenario: 'grownNode',
+    caughtBy: 'no-progress-after-faults',
+    seed: 1,
+    patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }],
+  },
+];

@@ -1,0 +1,173 @@
+/** Nodes that are given only a directory and peers, as by `startNode`. */
+import type { Servers } from '../../../src/embed/servers.ts';
+import type { ScriptoriumError } from '../../../src/index.ts';
+import { demand } from '../violation.ts';
+import { Cluster, SNAPSHOT_LOG_BYTES, type Worker } from './cluster.ts';
+import type { Disk } from './edges/disk.ts';
+import { Process } from './edges/process.ts';
+import { disturb, PROGRESS } from './stage.ts';
+import { Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+const addressOf = ({ port }: Worker): string => `127.0.0.1:${port}`;
+
+/** Each of `workers` is a whole node. */
+class Nodes extends Cluster {
+  readonly #servers = new Map<Process | null, Servers>();
+  readonly #failures = new Map<Process | null, string>();
+  readonly #wipes = new Map<string, number>();
+
+  constructor(world: World) {
+    super(world, { version: 1, hasDigest: true, ballastBytes: 0, flaw: 'none', flawFrom: 0 }, 3);
+    this.scribes.length = 0;
+  }
+
+  override startWorker(
+    node: Worker,
+    given: object = { address: addressOf(node), peers: this.workers.map(addressOf) },
+  ): void {
+    const process = new Process(this.world, node.name);
+    const machine = { module: this.install(node, this.image) };
+    const tuning = { electionTimeoutMillis: 1000, snapshotLogBytes: SNAPSHOT_LOG_BYTES };
+    const settings = { directory: this.#pathOf(node), secret: 'simulated', machine, ...tuning, ...given };
+    node.process = process;
+    this.world.note(`${node.name} starts`);
+    const run = async (): Promise<never> => {
+      const servers = await process.load('embed/servers.js').startServers(settings, { log: process.logger });
+      this.#servers.set(process, servers);
+      throw await servers.failed;
+    };
+    this.world.spawn(() =>
+      run().catch((error: ScriptoriumError) => {
+        if (!error.code?.startsWith('WRONG_')) throw error;
+        this.world.note(`${node.name} gives up: ${error.message}`);
+        this.#failures.set(process, error.code);
+        process.kill();
+      }),
+    );
+  }
+
+  /** Its directory is then blank, or has `disk`. */
+  wipe(node: Worker, disk?: Disk): void {
+    this.kill(node);
+    this.world.note(`fault: ${node.name} gets ${disk === undefined ? 'a blank' : 'a copied'} disk`);
+    this.#wipes.set(node.name, (this.#wipes.get(node.name) ?? 0) + 1);
+    if (disk !== undefined) this.world.disks.set(this.#pathOf(node), disk.copy());
+  }
+
+  copyOf(node: Worker): Disk {
+    return this.world.disks.get(this.#pathOf(node))!.copy();
+  }
+
+  serversOf({ process }: Worker): Servers | undefined {
+    return this.#servers.get(process);
+  }
+
+  async demandFailure(nodes: readonly Worker[], code: string, invariant: string): Promise<void> {
+    const hasFailed = await this.world.until(20_000, () =>
+      nodes.some(({ process }) => this.#failures.get(process) === code),
+    );
+    demand(hasFailed, invariant, () => `no ${code} from ${nodes.map(({ name }) => name)}`);
+  }
+
+  /** Starts those that do not run, in any order. All become the voters of one cluster. */
+  async complete(): Promise<void> {
+    const { world, workers } = this;
+    const start = (node: Worker) => world.sleep(world.random.integer(0, 3000)).then(() => this.startWorker(node));
+    await Promise.all(workers.filter(({ process }) => process === null).map(start));
+    const states = () => workers.map((node) => this.serversOf(node)?.whyNotReady());
+    const hasAll = (node: Worker): boolean => {
+      const { scribes, outgoing, target } = this.serversOf(node)!.scribe!.status().configuration;
+      return scribes.length === workers.length && (outgoing ?? target) === undefined;
+    };
+    const isWhole = await world.until(60_000, () => states().every((why) => why === null) && workers.every(hasAll));
+    demand(isWhole, PROGRESS, () => states().join('; '));
+  }
+
+  #pathOf({ name }: Worker): string {
+    return `/simulated/${name}/data-${this.#wipes.get(name) ?? 0}`;
+  }
+}
+
+function begin(world: World) {
+  const cluster = new Nodes(world);
+  const first = world.random.integer(0, 3);
+  const [a, b, c] = [0, 1, 2].map((at) => cluster.workers[(first + at) % 3]) as [Worker, Worker, Worker];
+  return { cluster, witness: new Witness(cluster), a, b, c };
+}
+
+/** Three nodes form a cluster amid faults. Of the two that have the newest writes, one loses its disk while the other is down. */
+export async function wipedNode(world: World): Promise<void> {
+  const { cluster, witness, a, b, c } = begin(world);
+  cluster.startAll();
+  await world.sleep(world.random.integer(0, 500));
+  await disturb({ world, random: world.random, cluster });
+  await cluster.complete();
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  cluster.kill(c);
+  await witness.demandWrites(10, PROGRESS);
+  cluster.kill(a);
+  cluster.wipe(b);
+  for (const node of [b, c]) cluster.startWorker(node);
+  await world.sleep(8000);
+  await cluster.complete();
+  await witness.judge();
+
+  // A wiped node that is started without its peers, while they are down, cannot know of them.
+  for (const node of [b, c]) cluster.kill(node);
+  cluster.wipe(a);
+  cluster.startWorker(a, { address: addressOf(a) });
+  await world.sleep(5000);
+  cluster.kill(a);
+  cluster.startWorker(a);
+  await world.sleep(3000);
+  cluster.startAll();
+  await cluster.demandFailure([a], 'WRONG_CLUSTER', 'second-cluster-serves');
+  cluster.kill(a);
+  cluster.startWorker(a);
+  await world.sleep(3000);
+  demand(cluster.serversOf(a)?.worker === null, 'second-cluster-serves', () => `${a.name} has started its worker`);
+  cluster.wipe(a);
+  await cluster.complete();
+  await witness.judge();
+}
+
+/** A cluster of one moves and grows to three. Blank nodes wait for it, and copies of its directory are refused. */
+export async function grownNode(world: World): Promise<void> {
+  const { cluster, witness, a, b, c } = begin(world);
+  // It begins at an address that is later none of the peers'.
+  const { port } = a;
+  cluster.startWorker(Object.assign(a, { port: 7300 }), { address: addressOf(a) });
+  witness.write();
+  await witness.demandWrites(world.random.pick([5, 150]), PROGRESS);
+  await witness.rest();
+  cluster.kill(Object.assign(a, { port }));
+  const alone = cluster.copyOf(a);
+  witness.write();
+  const demandIdle = async (invariant: string): Promise<void> => {
+    await world.sleep(4000);
+    const running = [a, b].filter((node) => cluster.serversOf(node)?.scribe);
+    demand(running.length === 0, invariant, () => `the scribe of ${running[0]?.name} runs`);
+  };
+  for (const node of [b, c]) cluster.startWorker(node);
+  await demandIdle('second-cluster-serves');
+  cluster.wipe(b, alone);
+  cluster.startWorker(b);
+  await demandIdle('copy-votes');
+  cluster.startWorker(a);
+  await cluster.demandFailure([a, b], 'WRONG_IDENTITY', 'copy-votes');
+  cluster.kill(a);
+  cluster.wipe(b);
+  cluster.startAll();
+  await world.sleep(world.random.integer(0, 4000));
+  await disturb({ world, random: world.random, cluster });
+  await cluster.complete();
+  await witness.demandWrites(5, PROGRESS);
+  cluster.wipe(a, alone);
+  cluster.startWorker(a);
+  await cluster.demandFailure([a], 'WRONG_IDENTITY', 'copy-votes');
+  cluster.wipe(a);
+  await cluster.complete();
+  await witness.judge();
+}

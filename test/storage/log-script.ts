@@ -1,0 +1,71 @@
+/** An endless script of all changes to one log, and what the log holds after each step. */
+import { createHash } from 'node:crypto';
+import type { LogReader, Sublog } from '../../src/journal.ts';
+
+/** Such a piece is written before the next, so a crash can fall between them. */
+const PIECE_BYTES = 256 * 1024;
+
+const digest = (pieces: Uint8Array[]): string => createHash('sha1').update(Buffer.concat(pieces)).digest('hex');
+const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
+
+export async function contentOf(log: LogReader): Promise<string> {
+  const [pieces, entries]: [Uint8Array[], unknown[]] = [[], []];
+  for await (const piece of log.checkpoint ?? []) pieces.push(piece);
+  for await (const { bytes } of log.read()) entries.push(text(bytes));
+  return JSON.stringify([log.firstIndex, entries, text(log.value), digest(pieces)]);
+}
+
+export class LogScript {
+  /** By the number of steps that were taken. */
+  readonly #contents: string[] = [];
+  #firstIndex = 1;
+  readonly #entries: string[] = [];
+  #value: string | null = null;
+  #checkpoint = digest([]);
+
+  constructor() {
+    this.#note();
+  }
+
+  /** What `contentOf` gives after so many steps. */
+  contentAfter(steps: number): string {
+    while (this.#contents.length <= steps) void this.step();
+    return this.#contents[steps]!;
+  }
+
+  /** Takes the next step, also in `log`, and resolves with its number when that is acknowledged. */
+  async step(log?: Sublog): Promise<number> {
+    const step = this.#contents.length;
+    const done = step % 7 === 0 ? this.#saveCheckpoint(step, log) : this.#change(step, log);
+    this.#note();
+    await done;
+    return step;
+  }
+
+  #change(step: number, log?: Sublog): Promise<unknown> | undefined {
+    this.#value = String(step);
+    const value = Buffer.from(this.#value);
+    if (step % 7 === 4) return log?.setValue(value);
+    if (step % 7 === 2 || step % 7 === 6) {
+      this.#entries.pop();
+      return log?.truncateSuffix(this.#firstIndex + this.#entries.length, { value });
+    }
+    const entries = ['a', 'b', 'c'].map((letter) => step + letter);
+    this.#entries.push(...entries);
+    return log?.appendBatch(
+      entries.map((entry) => Buffer.from(entry)),
+      { value },
+    );
+  }
+
+  #saveCheckpoint(step: number, log?: Sublog): Promise<void> | undefined {
+    const pieces = [Buffer.alloc(PIECE_BYTES, step), Buffer.from(String(step))];
+    this.#checkpoint = digest(pieces);
+    this.#firstIndex += this.#entries.splice(0, this.#entries.length - 1).length;
+    return log?.saveCheckpoint(this.#firstIndex - 1, pieces);
+  }
+
+  #note(): void {
+    this.#contents.push(JSON.stringify([this.#firstIndex, this.#entries, this.#value, this.#checkpoint]));
+  }
+}

@@ -1,0 +1,341 @@
+/** What makes the durable log a whole write-ahead log: reads by index, cuts, values, checkpoints, and readers beside it. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import {
+  type DamagedRange,
+  DurableLog,
+  type DurableLogOptions,
+  inspectDirectory,
+  isScriptoriumError,
+  type LogEntry,
+  type LogReader,
+  planRepair,
+  repairDirectory,
+} from '../../src/journal.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { budget } from '../harness/tier.ts';
+import { contentOf, LogScript } from './log-script.ts';
+import { formattedDirectory, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+
+const MEBIBYTE = 1 << 20;
+const FIRST_SEGMENT = 'segment-0000000000000001.log';
+
+const bytes = (word: string): Buffer => Buffer.from(word);
+const letters = (word: string): Buffer[] => [...word].map(bytes);
+const text = (given: Uint8Array | null | undefined): string | null => (given ? Buffer.from(given).toString() : null);
+const open = (directory = temporaryDirectory(), options: Partial<DurableLogOptions> = {}): Promise<DurableLog> =>
+  DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES, ...options });
+
+async function all<T>(items: AsyncIterable<T> | null): Promise<T[]> {
+  const found: T[] = [];
+  for await (const item of items ?? []) found.push(item);
+  return found;
+}
+
+const joined = async (entries: AsyncIterable<LogEntry>): Promise<string> =>
+  (await all(entries)).map((entry) => text(entry.bytes)).join('');
+const checkpointOf = async (log: LogReader): Promise<string> => (await all(log.checkpoint)).map(text).join();
+const next = async (entries: AsyncGenerator<LogEntry, void>): Promise<string | null> =>
+  text((await entries.next()).value?.bytes);
+
+/** Flips a bit `offset` bytes from where the first segment has `word`. */
+function damage(directory: string, word: string, offset = 0): void {
+  const file = readFileSync(join(directory, FIRST_SEGMENT));
+  file[file.indexOf(word) + offset]! ^= 1;
+  writeFileSync(join(directory, FIRST_SEGMENT), file);
+}
+
+test('a new log makes its parents, takes at most 1 MiB, and grows into the segments that it was made for', async () => {
+  const directory = join(temporaryDirectory(), 'a', 'b', 'log');
+  await (await open(directory)).close();
+  await using log = await DurableLog.open({ directory });
+  const taken = ['.', ...readdirSync(directory)].reduce(
+    (sum, name) => sum + statSync(join(directory, name)).blocks * 512,
+    0,
+  );
+  assert.ok(taken <= MEBIBYTE, `${taken} bytes`);
+  await log.appendBatch(Array(3).fill(Buffer.alloc(MEBIBYTE)), { value: bytes('first') });
+  assert.equal(statSync(join(directory, 'segment-0000000000000002.log')).size, SEGMENT_BYTES);
+  await assert.rejects(open(join(directory, 'IDENTITY', 'a', 'log')), { code: 'BAD_OPTION' });
+});
+
+test('random appends, cuts and trims that nobody awaits read like an array, in every way and after restarts', async () => {
+  const directory = temporaryDirectory();
+  const random = new Random(1);
+  const below = (bound: number): number => random.integer(0, bound);
+  let [first, made] = [1, 0];
+  const entries: string[] = [];
+  const check = async (log: LogReader): Promise<void> => {
+    assert.deepEqual([log.firstIndex, log.lastIndex], [first, first + entries.length - 1]);
+    assert.equal(await joined(log.read()), entries.join(''));
+    assert.equal(await joined(log.read({ reverse: true })), entries.toReversed().join(''));
+    const at = below(entries.length + 1);
+    const some = await all(log.read({ reverse: true, from: first + at, limit: 3 }));
+    const expected = entries
+      .map((entry, offset) => [first + offset, entry])
+      .slice(0, at + 1)
+      .slice(-3)
+      .reverse();
+    assert.deepEqual(
+      some.map((entry) => [entry.index, text(entry.bytes)]),
+      expected,
+    );
+    assert.equal(text(await log.get(first + at)), entries[at] ?? null);
+    assert.equal(await log.get(first - 1), null);
+  };
+  for (let run = 0; run < budget(4, 100); run += 1) {
+    await using opened = await open(directory, { windowBytes: (run % 2) * MEBIBYTE });
+    const log = opened.sublog(3);
+    for (let round = 0; round < 25; round += 1) {
+      await check(log);
+      const calls = Array.from({ length: 6 }, (): Promise<unknown> => {
+        if (random.chance(0.1)) {
+          first += entries.splice(0, below(log.lastIndex - first + 2)).length;
+          return log.truncatePrefix(first - 1);
+        }
+        if (random.chance(0.3)) {
+          entries.length = Math.max(0, entries.length - below(9));
+          return log.truncateSuffix(first + entries.length);
+        }
+        const batch = Array.from({ length: 1 + below(5) }, () => `${made++},`.repeat(below(3) * 1000));
+        return log.appendBatch(batch.map(bytes), { at: first + entries.push(...batch) - batch.length });
+      });
+      await Promise.all(calls);
+    }
+    await using view = await DurableLog.openReadOnly({ directory });
+    await check(view.sublog(3));
+  }
+});
+
+test('a reader that has passed a cut is told, and one that has not never sees what was cut off', async () => {
+  await using log = await open();
+  await log.appendBatch(letters('abcde'));
+  const [early, late, reading, backwards] = [
+    log.follow(),
+    log.follow({ from: 3 }),
+    log.read(),
+    log.read({ reverse: true }),
+  ] as const;
+  assert.deepEqual(await Promise.all([early, late, reading, backwards].map(next)), ['a', 'c', 'a', 'e']);
+  const gone = { code: 'RANGE_GONE', nextIndex: 3 };
+  const waiting = assert.rejects(log.follow({ from: 6 }).next(), gone);
+  const [unstarted, kept, cut] = [log.read(), log.get(2), log.get(3)];
+  await Promise.all([log.truncateSuffix(3), log.appendBatch(letters('XYZ')), waiting]);
+  assert.deepEqual([await next(early), await next(early)], ['b', 'X']);
+  assert.deepEqual(
+    [await joined(reading), await joined(unstarted), text(await kept), await cut],
+    ['b', 'ab', 'b', null],
+  );
+  for (const reader of [late, backwards]) await assert.rejects(reader.next(), gone);
+  await log.truncatePrefix(1);
+  await assert.rejects(log.truncateSuffix(1), { code: 'RANGE_GONE' });
+  await assert.rejects(log.truncateSuffix(7), { code: 'BEYOND_TAIL' });
+  await assert.rejects(log.read({ reverse: true, from: 1 }).next(), { code: 'RANGE_GONE' });
+  assert.equal(await joined(log.read()), 'bXYZ');
+});
+
+test('a repeated truncatePrefix does not resolve before the first is durable', async () => {
+  await using log = await open();
+  await log.append(bytes('a'));
+  const calls = ['first', 'second'].map((name) => log.truncatePrefix(1).then(() => name));
+  assert.equal(await Promise.race(calls), 'first');
+});
+
+test('a value shows with its append, is refused with it, and outlives its segment', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  const value = bytes('one');
+  const before = log.append(bytes('a'));
+  const refused = log.append(bytes('x'), { value: Buffer.alloc(1025) });
+  const after = log.appendEncoded(bytes('\x01\0\0\0b'), { value });
+  value.fill(0);
+  assert.equal(log.value, null);
+  await assert.rejects(refused, { code: 'TOO_LARGE', outcome: 'not-executed' });
+  assert.deepEqual([await before, await after, text(log.value)], [1, 2, 'one']);
+  const many = await Promise.allSettled(
+    Array.from({ length: 2048 }, (_, at) => log.sublog(at + 1).setValue(Buffer.alloc(1024, at))),
+  );
+  assert.deepEqual(
+    many.flatMap((it) => (it.status === 'rejected' ? [it.reason.code] : [])),
+    ['TOO_LARGE'],
+  );
+  await log.sublog(1).setValue(bytes(''));
+  await log.sublog(2048).setValue(Buffer.alloc(1024));
+  await log.truncatePrefix(2);
+  while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('c'));
+  await log.close();
+  await using again = await open(directory);
+  assert.deepEqual(
+    [text(again.value), again.sublog(1).value, again.sublog(8).value],
+    ['one', null, Buffer.alloc(1024, 7)],
+  );
+  await assert.rejects(
+    again.setValue(Buffer.alloc(1024)).then(() => again.sublog(1).setValue(value)),
+    { code: 'TOO_LARGE' },
+  );
+});
+
+test('a checkpoint larger than a segment is streamed beside appends, and the old one stays until it is whole', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.appendBatch(letters('abc'));
+  await log.saveCheckpoint(1, [bytes('old'), bytes(''), bytes('one')]);
+  const old = log.checkpoint;
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    const piece = Buffer.alloc(1.5 * MEBIBYTE);
+    for (let count = 0; count < 12; count += 1) {
+      assert.ok(
+        count * piece.length - log.stats().blockBytes < 2 * MEBIBYTE,
+        'pieces are taken as the disk takes them',
+      );
+      yield piece.fill(count);
+    }
+    await log.append(bytes('d'));
+    await assert.rejects(log.saveCheckpoint(2, []), { code: 'OVERLOADED' });
+    assert.deepEqual([await checkpointOf(log), await joined(log.read())], ['old,,one', 'bcd']);
+  }
+  await log.saveCheckpoint(2, pieces());
+  await assert.rejects(all(old), { code: 'RANGE_GONE', message: /a newer one/ });
+  await log.close();
+  await using again = await open(directory);
+  assert.deepEqual([again.checkpoint?.index, again.checkpoint?.byteLength, again.sublogs()], [2, 18 * MEBIBYTE, [0]]);
+  const expected = Array.from({ length: 12 }, (_, count) => Buffer.alloc(1.5 * MEBIBYTE, count));
+  assert.ok(Buffer.concat(await all(again.checkpoint)).equals(Buffer.concat(expected)));
+  assert.equal(await joined(again.read()), 'cd');
+});
+
+test('a checkpoint that fails changes nothing, and none leaves a gap before the log', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.appendBatch(letters('abc'));
+  await log.saveCheckpoint(1, [bytes('old')]);
+  async function* interrupted(by: () => Promise<unknown>): AsyncGenerator<Uint8Array> {
+    yield Buffer.alloc(300_000);
+    await by();
+  }
+  await assert.rejects(
+    log.saveCheckpoint(
+      2,
+      interrupted(() => Promise.reject(new Error('mine'))),
+    ),
+    /mine/,
+  );
+  const replace = () => Promise.all([log.truncateSuffix(3), log.append(bytes('X'))]);
+  await assert.rejects(log.saveCheckpoint(3, interrupted(replace)), { code: 'RANGE_GONE' });
+  await assert.rejects(log.saveCheckpoint(0, []), { code: 'RANGE_GONE' });
+  await assert.rejects(log.saveCheckpoint(4, []), { code: 'BEYOND_TAIL' });
+  for (const wrong of [bytes(''), '', ['text']])
+    await assert.rejects(log.saveCheckpoint(2, wrong as never), { code: 'BAD_OPTION' });
+  await assert.rejects(log.truncatePrefix(2), { code: 'BAD_OPTION' });
+  await assert.rejects(
+    log.saveCheckpoint(
+      2,
+      interrupted(() => log.close()),
+    ),
+    { code: 'CLOSED' },
+  );
+  await (await open(directory)).close();
+  const { journal } = await TestJournal.open(directory);
+  await journal.close();
+  assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished checkpoint keeps its space');
+  await using again = await open(directory);
+  assert.deepEqual([await checkpointOf(again), await joined(again.read())], ['old', 'bX']);
+  // As a Raft follower installs a snapshot.
+  await Promise.all([again.truncateSuffix(2), again.saveCheckpoint(100, [bytes('new')])]);
+  assert.deepEqual([await checkpointOf(again), await again.append(bytes('z'))], ['new', 101]);
+});
+
+test('damage in a checkpoint is never yielded and is named; a repair that cuts it brings back the one before', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.sublog(7).appendBatch(letters('abc'));
+  await log.sublog(7).saveCheckpoint(1, [bytes('older')]);
+  await log.sublog(7).saveCheckpoint(2, [bytes('the newer')]);
+  await log.close();
+  const named = (ranges: readonly Partial<DamagedRange>[] = []) => ranges.map((it) => [it.sublog, it.inCheckpoint]);
+  const told: DamagedRange[] = [];
+  await using damaged = await open(directory, { scrubBytesPerSecond: 0, onDamage: (range) => told.push(range) });
+  await using view = await DurableLog.openReadOnly({ directory });
+  damage(directory, 'the newer');
+  for (const each of [damaged, view])
+    await assert.rejects(all(each.sublog(7).checkpoint), { code: 'CORRUPT', message: /checkpoint of log 7/ });
+  await damaged.close();
+  const found = await inspectDirectory(directory);
+  assert.deepEqual(
+    found.logs.map((it) => [it.sublog, it.checkpointBytes]),
+    [[7, 9]],
+  );
+  damage(directory, 'he newer', -65); // the record's ordinal, which nothing can reconstruct
+  const { cut } = await planRepair(directory);
+  for (const ranges of [told, found.damage, cut?.loses.batches]) assert.deepEqual(named(ranges), [[7, true]]);
+  await repairDirectory(directory, cut);
+  await using again = await open(directory);
+  assert.deepEqual([await checkpointOf(again.sublog(7)), await joined(again.sublog(7).read())], ['older', 'bc']);
+});
+
+test('a read-only log changes no byte, keeps no writer out, and stays as it was until its segment goes', async () => {
+  const directory = temporaryDirectory();
+  await assert.rejects(DurableLog.openReadOnly({ directory }), { code: 'NOT_FORMATTED' });
+  await assert.rejects(DurableLog.openReadOnly({ directory: await formattedDirectory() }), { code: 'WRONG_IDENTITY' });
+  await using first = await open(directory);
+  await Promise.all([first.appendBatch(letters('abc')), first.close()]);
+  const files = () => readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))]);
+  const before = files();
+  await using view = await DurableLog.openReadOnly({ directory });
+  assert.deepEqual([await joined(view.read()), view.sublogs(), files()], ['abc', [0], before]);
+  await using log = await open(directory);
+  await Promise.all([log.truncateSuffix(2), log.append(Buffer.alloc(MEBIBYTE))]);
+  assert.equal(await joined(view.read()), 'abc');
+  await log.truncatePrefix(2);
+  while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('d'));
+  await assert.rejects(view.get(1), { code: 'RANGE_GONE' });
+  await view.close();
+  await assert.rejects(view.get(1), { code: 'CLOSED' });
+});
+
+test('beside a process that writes and reuses segments, each read-only log is one of its states, and no old one', async (context) => {
+  const directory = temporaryDirectory();
+  const writer = spawn(process.execPath, [join(import.meta.dirname, 'script-writer.js'), directory], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  context.after(() => writer.kill('SIGKILL'));
+  let acknowledged = 0;
+  await once(
+    createInterface({ input: writer.stdout }).on('line', () => acknowledged++),
+    'line',
+  );
+  const script = new LogScript();
+  for (let seen = 0; seen < 10 || acknowledged < budget(1200, 50_000); ) {
+    assert.equal(writer.exitCode, null);
+    const oldest = acknowledged;
+    await using view = await DurableLog.openReadOnly({ directory });
+    const content = await contentOf(view.sublog(2)).catch((error: unknown) => error);
+    if (isScriptoriumError(content) && content.code === 'RANGE_GONE') continue;
+    // A checkpoint leaves the value of the step before it.
+    const step = Number(text(view.sublog(2).value));
+    assert.ok(
+      [step, step + 1].some((steps) => steps >= oldest && script.contentAfter(steps) === content),
+      `${oldest}: ${content}`,
+    );
+    seen += 1;
+  }
+  writer.kill('SIGKILL');
+  await once(writer, 'exit');
+});
+
+test('the example of at most 30 lines recovers a million keys from checkpoint and log', () => {
+  const source = readFileSync(join(import.meta.dirname, '../../../examples/durable-map.ts'), 'utf8');
+  assert.ok(source.trimEnd().split('\n').length <= 30);
+  const given = [join(import.meta.dirname, '../../examples/durable-map.js'), temporaryDirectory()];
+  execFileSync(process.execPath, given);
+  assert.equal(
+    execFileSync(process.execPath, given, { encoding: 'utf8' }),
+    '800000 keys from the checkpoint, 200000 from the log\n1000000 keys, the last is 999\n',
+  );
+});
