@@ -156,6 +156,7 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback|zer
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
   { file: 'net/tls/issue.ts', word: 'len', because: "X.509's own name for a field" },
+  { file: 'apps/testing/check/sequence.ts', word: 'num', because: "fast-check's own name for an option" },
   { file: 'ops/web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
   {
     file: 'apps/logs/',

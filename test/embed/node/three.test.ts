@@ -94,7 +94,7 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
 test('a blocked event loop and a full thread pool change no leader and hold up no other node, even if the machine prints', async (context) => {
   const left = new Int32Array(new SharedArrayBuffer(4)).fill(50);
   const options = { ...common, address: fourth, roles: ['worker'] };
-  const writer = new Worker(new URL('./writer-main.js', import.meta.url), {
+  const writer = new Worker(new URL('./writer-thread.js', import.meta.url), {
     workerData: { options, left },
     stdout: true,
   });

@@ -2,7 +2,7 @@
  * Makes an arbitrary of values that probably match a JSON Schema. They come from small pools, so that commands meet at the same keys.
  * The machine's own validation has the last word, so what is not understood here is ignored.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import { type Arbitrary, fc } from './fast-check.ts';
 
 /** The keywords that are understood. */
 export interface JsonSchema {

@@ -1,9 +1,9 @@
 /** Draws the steps of a check, and shrinks those that fail. It is loaded late, because fast-check is an optional peer. */
 import { types } from 'node:util';
-import fc, { type Arbitrary } from 'fast-check';
 import { nearest, ScriptoriumError } from '../../../service.ts';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../typed/format/calls.ts';
 import { encodeValue } from '../../typed/values/index.ts';
+import { type Arbitrary, fc } from './fast-check.ts';
 import { arbitraryOf } from './from-schema.ts';
 import { show } from './show.ts';
 import type { Description, InputSchemas, Step } from './steps.ts';
