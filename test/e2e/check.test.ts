@@ -29,9 +29,8 @@ const DISK_MEBIBYTES = 64;
 /** A copy of the program that takes itself for an old version. Returns its script. */
 function oldProgram(directory: string): string {
   cpSync(join(ROOT, 'dist', 'src'), join(directory, 'dist', 'src'), { recursive: true });
-  for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(directory, name));
-  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  writeFileSync(join(directory, 'package.json'), JSON.stringify({ ...manifest, version: '0.0.1' }));
+  for (const name of ['node_modules', 'build', 'package.json']) symlinkSync(join(ROOT, name), join(directory, name));
+  writeFileSync(join(directory, 'dist', 'src', 'base', 'version.js'), "export const VERSION = '0.0.1';");
   return join(directory, 'dist', 'src', 'cli', 'main.js');
 }
 

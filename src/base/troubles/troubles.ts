@@ -23,9 +23,9 @@ export interface TroubleKind {
   readonly code: string;
   /** How `check` ranks it. */
   readonly severity: Severity;
-  /** What follows from it, and what helps; each is a clause without a full stop. */
+  /** What follows from it, as a clause without a full stop. */
   readonly costs: string;
-  /** What an operator should do. */
+  /** What an operator should do, as a clause without a full stop. */
   readonly remedy: string;
   /**
    * What it is about. A worker that has not yet noticed the end of its leadership is not heard about the `cluster`.

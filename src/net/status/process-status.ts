@@ -9,17 +9,17 @@ import type { Security } from '../security.ts';
 
 /** The machine and the process of a server. */
 export interface HostStatus {
-  /** The name of the machine, the model of its processor, and how many cores this process may use. */
+  /** The name of the machine. */
   readonly name: string;
   /** The processor's model. */
   readonly cpu: string;
-  /** The number of logical processors. */
+  /** How many logical processors this process may use. */
   readonly cores: number;
-  /** The memory of the machine, and the version of its kernel. */
+  /** The memory of the machine. */
   readonly memoryBytes: number;
   /** The release of the operating system's kernel. */
   readonly kernel: string;
-  /** The version of Scriptorium, and that of Node. */
+  /** The version of Scriptorium. */
   readonly version: string;
   /** The version of Node.js. */
   readonly node: string;

@@ -246,15 +246,15 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly settledIndex: number;
   /** The last entry that its state includes. */
   readonly appliedIndex: number;
-  /** Timing as leader, in milliseconds: heartbeat interval, and silence after which this leader counts as lost (R8). */
+  /** The time between its heartbeats while it leads. */
   readonly heartbeatMillis: number;
-  /** How long a leader may be silent before an election. */
+  /** How long a leader may be silent before an election (R8). */
   readonly electionTimeoutMillis: number;
   /** Leader lease in milliseconds (R22); 0: no lease. `held`: the leader can now serve reads without asking scribes. */
   readonly lease: { readonly millis: number; readonly held: boolean };
   /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
   readonly links: LinksStatus | null;
-  /** Batches that this leader has sent and that are not committed yet, and how many there may be. */
+  /** Batches that this leader has sent and that are not committed yet. */
   readonly batchesInFlight: number;
   /** The limit of `batchesInFlight`. */
   readonly maxBatchesInFlight: number;

@@ -159,10 +159,11 @@ export class ScribeNode {
     });
   }
 
-  /** Documented where it is exported, in src/on-demand.ts. */
-  static start(options: ScribeNodeOptions): Promise<ScribeNode>;
-  /** @internal */
-  static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;
+  /**
+   * Locks the directory, recovers its log and listens.
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
+   * UNSUPPORTED_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
+   */
   static async start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode> {
     checkScribeOptions(options);
     checkServerRuntime();

@@ -201,7 +201,7 @@ export interface CheckedDefinition<
   readonly rollback: Required<RollbackBounds>;
   /** Null if the machine declares none. It has no prototype. */
   readonly events: Events | null;
-  /** These three have no prototype, so any name can be looked up. */
+  /** The handlers that only timers run, by name. Like `commands` and `queries` it has no prototype, so any name can be looked up. */
   readonly timers: Handlers;
   /** The handlers that change the state, by name. */
   readonly commands: Commands;

@@ -92,7 +92,7 @@ export class Commands {
     try {
       return this.#run(handler, call, entry, isTimer, true);
     } catch (error) {
-      return failureOf(error, call.name);
+      return outcomeOfUndone(error, call.name);
     }
   }
 
@@ -124,7 +124,7 @@ export class Commands {
       if (handler === undefined) throw unknownName('command', name, commands);
       return this.#run(handler, call, entry, false);
     } catch (error) {
-      return failureOf(error, name);
+      return outcomeOfUndone(error, name);
     }
   }
 
@@ -184,7 +184,7 @@ export class Commands {
   }
 }
 
-const failureOf = (error: unknown, name: string): CallOutcome =>
+const outcomeOfUndone = (error: unknown, name: string): CallOutcome =>
   error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
 
 /** Carries an outcome out of a transaction, which it undoes. It is no Error, because refusals are common and stacks are slow. */
