@@ -9,6 +9,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { clusterFileIn, LocalCluster } from '../../cluster/local-cluster.ts';
 import { scratchDirectory } from '../../cluster/scratch.ts';
 import { until } from '../../cluster/until.ts';
+import { archivedThrough, leaderStatus } from './archived.ts';
 
 /** Resolves when the copy has a leader that has noticed the other history, and has been ended. */
 export async function runCopy(cluster: Cluster): Promise<void> {
@@ -17,10 +18,17 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
+    // Copying may have cost the original its leader, or stalled the disk of the store. Until the original archives again, nothing
+    // tells it from a cluster that has moved, and the copy may rightly take the archive over.
+    await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
       (await copy.workerStatus(id))?.troubles?.find(({ code }) => code === 'other-history'),
-    );
+    ).catch(async (cause: Error) => {
+      const status = await copy.workerStatus(id);
+      const troubles = status?.troubles?.map(({ code }) => code).join(', ') || 'no trouble';
+      throw new Error(`${cause.message}; its worker is ${status?.role ?? 'down'}, with ${troubles}`, { cause });
+    });
   } finally {
     await Promise.all([...copy.processes.values()].map((server) => server.killHard()));
     scratch.remove();

@@ -1,12 +1,11 @@
 /** The end of a run with an archive: a new cluster is made from the store alone. */
 import { logsFigures } from '../../../apps/logs/server/status.ts';
 import { ANYBODY } from '../../../net/rpc/status-queries.ts';
-import { archiveFigures } from '../../../ops/archive/service/status.ts';
 import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
 import { scriptorium } from '../../cluster/command.ts';
-import { until } from '../../cluster/until.ts';
 import { WrongAnswer } from '../answers.ts';
 import type { Figures, Servers } from '../target.ts';
+import { archivedThrough, leaderStatus } from './archived.ts';
 import type { HarmedStore } from './harmed-store.ts';
 
 /** `options`: how servers without an archive are started. Rejects with WrongAnswer if what is called archived cannot be restored. */
@@ -16,11 +15,8 @@ export async function judgeRestore(
   options: ClusterOptions,
   judge: (restored: Servers) => Promise<void>,
 ): Promise<Figures> {
-  const leader = async () => await cluster.workerStatus((await cluster.leader()).id);
-  const before = await until('the status of the leader', leader);
-  await until('the archive to have all that is committed', async () =>
-    (archiveFigures(await leader())?.progress?.index ?? 0) >= before.commitIndex ? true : undefined,
-  );
+  const before = await leaderStatus(cluster);
+  await archivedThrough(cluster, before.commitIndex);
   const { harmed, mended } = store.counts;
   // The scrubber is slow on purpose. What the scribes no longer have stays harmed, and lies before the newest snapshot.
   const verified = await scriptorium('archive', 'verify', '--mend', '--cluster', cluster.clusterFile);

@@ -1,0 +1,17 @@
+/** Waits for the archive of a cluster to catch up. */
+import type { Index } from '../../../core/types.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { archiveFigures } from '../../../ops/archive/service/status.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { until } from '../../cluster/until.ts';
+
+const askLeader = async (cluster: Cluster) => await cluster.workerStatus((await cluster.leader()).id);
+
+export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
+  until('the status of the leader', () => askLeader(cluster));
+
+export async function archivedThrough(cluster: Cluster, index: Index): Promise<void> {
+  await until(`the archive to have entry ${index}`, async () =>
+    (archiveFigures(await askLeader(cluster))?.progress?.index ?? 0) >= index ? true : undefined,
+  );
+}
