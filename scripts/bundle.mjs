@@ -45,7 +45,8 @@ const onlyStatus = {
       path: join(ROOT, 'src/base/libraries', `${basename(path, '.js')}.ts`),
     }));
     on.onResolve({ filter: /^\./ }, ({ kind, importer, path, resolveDir }) =>
-      kind === 'dynamic-import' && importer === COMMANDS && !/\/(status|check)\.js$/.test(path)
+      kind === 'dynamic-import' &&
+      (importer === COMMANDS ? !/\/(status|check)\.js$/.test(path) : path.includes('/bootstrap/'))
         ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true }
         : null,
     );

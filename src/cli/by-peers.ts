@@ -1,21 +1,13 @@
-/** What commands do with `--peers`. It is loaded only then. */
+/** What servers do with `--peers`. It is loaded only then. */
 
-import { systemClock } from '../base/clock.ts';
-import { ScriptoriumError } from '../base/errors.ts';
-import { type Logger, silentLogger } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import { type Plan, Servers } from '../embed/by-peers.ts';
 import { splitAddress } from '../net/address.ts';
 import { waitForAddresses } from '../net/late-addresses.ts';
 import { Secret } from '../net/tls/secret.ts';
 import { startAdminServer } from '../ops/admin/admin-server.ts';
 import { adminOfNode } from '../ops/admin/nodes.ts';
-import { ask, NO_CLUSTER } from '../ops/bootstrap/asking.ts';
-import { clusterAmong } from '../ops/bootstrap/forming.ts';
-import { peersAt } from '../ops/bootstrap/peers.ts';
-import { newestConfiguration } from '../ops/operator/control/members.ts';
-import type { ClusterFile } from '../ops/operator/files/cluster-file.ts';
 import { orStop, serve, toldToStop } from './lifetime.ts';
-import type { ByPeers } from './options/peer-options.ts';
 
 const NAMES = {
   directory: '--dir',
@@ -75,24 +67,4 @@ async function withProbes<T>(admin: string | undefined, servers: Servers, work: 
     whyNotReady,
   });
   return await work.finally(() => side.close());
-}
-
-/** Asks the peers once for their cluster. Rejects with UNREACHABLE, and says why, if they have none. */
-export async function askForCluster({ peers, secretFile }: ByPeers, id: string) {
-  const secret = await Secret.read(secretFile);
-  const securityIn = (clusterId: string) => secret.securityOf({ clusterId, role: 'client', id }, [], silentLogger);
-  const asking = await securityIn(NO_CLUSTER);
-  const clusterId = clusterAmong(await Promise.all(peersAt(peers, NAMES.peers).map((peer) => ask(peer, asking))));
-  if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);
-  const { scribes = [] } =
-    (await newestConfiguration(peers, { clusterId, security: await securityIn(clusterId) })) ?? {};
-  if (scribes.length === 0) throw new ScriptoriumError('UNREACHABLE', 'no scribe that answers knows the members');
-  const cluster: ClusterFile = {
-    schema: 1,
-    clusterId,
-    createdMillis: systemClock.wallMillis(),
-    scribes,
-    contacts: peers,
-  };
-  return { secret, cluster };
 }

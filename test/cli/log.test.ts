@@ -49,7 +49,14 @@ test('status names the largest log', async () => {
 });
 
 test('trim refuses mistakes, and drops nothing then', async () => {
-  const settings = { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined };
+  const settings = {
+    cluster: cluster.clusterFile,
+    scribes: [],
+    workers: [],
+    tls: undefined,
+    peers: [],
+    secretFile: undefined,
+  };
   await withLogs(settings, async (logs) => {
     await logs.log('copy').setCursor('mailer', 5);
     await logs.log('numbers').group('sum').receive();
@@ -75,14 +82,17 @@ test('status shows the lag of a group', async () => {
 });
 
 test('dead letters are listed and sent back', async () => {
-  await withLogs({ cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined }, async (logs) => {
-    const group = logs.log('numbers').group('last', { from: 100_000, maxDeliveries: 1, deadLetter: 'failed' });
-    await (await group.receive())[0]?.release();
-    await group.receive();
-    const { stdout } = await shell('log dead-letters numbers last; log retry numbers last');
-    assert.equal(stdout, '{"index":100000,"deliveries":1,"text":"100000"}\nsent 1 dead letter back to group last\n');
-    assert.equal((await group.receive())[0]?.index, 100_000);
-  });
+  await withLogs(
+    { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined, peers: [], secretFile: undefined },
+    async (logs) => {
+      const group = logs.log('numbers').group('last', { from: 100_000, maxDeliveries: 1, deadLetter: 'failed' });
+      await (await group.receive())[0]?.release();
+      await group.receive();
+      const { stdout } = await shell('log dead-letters numbers last; log retry numbers last');
+      assert.equal(stdout, '{"index":100000,"deliveries":1,"text":"100000"}\nsent 1 dead letter back to group last\n');
+      assert.equal((await group.receive())[0]?.index, 100_000);
+    },
+  );
 });
 
 test('follow waits for a log, and goes on after its leader was killed', async (context) => {

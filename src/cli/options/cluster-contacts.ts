@@ -6,7 +6,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY, firstCluster } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
-import { type ClusterFile, contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { type ClusterFile, contactsOf } from '../../ops/operator/files/cluster-file.ts';
 import {
   answered,
   type ClusterContacts,
@@ -14,9 +14,15 @@ import {
   ClusterWatch,
 } from '../../ops/operator/monitor/cluster-status.ts';
 import { addresses, filePath, type Settings } from './options.ts';
-import { findCertificates, readAccess, tls } from './shared.ts';
+import {
+  accessOptions,
+  type ClusterAccess,
+  DEFAULT_CLUSTER_FILE,
+  findCertificates,
+  isClusterGiven,
+  readCluster,
+} from './shared.ts';
 
-const DEFAULT_CLUSTER_FILE = './data/cluster.json';
 export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
 export const clusterContacts = {
@@ -25,7 +31,7 @@ export const clusterContacts = {
   }),
   scribes: addresses({ description: 'Scribes to ask, where there is no cluster file.' }),
   workers: addresses({ description: 'Workers to ask, besides those that the scribes know.' }),
-  tls,
+  ...accessOptions,
 };
 
 interface Known {
@@ -34,30 +40,29 @@ interface Known {
   readonly file: ClusterFile | null;
 }
 
-export async function contactsIn({ cluster, scribes, workers, tls }: Settings<typeof clusterContacts>): Promise<Known> {
-  const path = cluster ?? (scribes.length + workers.length === 0 ? DEFAULT_CLUSTER_FILE : undefined);
-  if (path === undefined) {
+export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scribes' | 'workers'>): Promise<Known> {
+  const { scribes, workers, tls } = settings;
+  if (!isClusterGiven(settings) && scribes.length + workers.length > 0) {
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
     return { contacts: { access: firstCluster(security), scribes, workers }, file: null };
   }
-  if (cluster === undefined && !existsSync(path)) {
+  if (!isClusterGiven(settings) && !existsSync(DEFAULT_CLUSTER_FILE)) {
     const remedy = existsSync(FLEET_CLUSTER_FILE)
       ? `for the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
-      : 'add --cluster DIR/cluster.json, with the --dir of `dev` or `init`';
-    throw new ScriptoriumError('BAD_OPTION', `there is no ${path}; ${remedy}`);
+      : 'add --cluster DIR/cluster.json, with the --dir of `dev` or `init`, or --peers and --secret-file';
+    throw new ScriptoriumError('BAD_OPTION', `there is no ${DEFAULT_CLUSTER_FILE}; ${remedy}`);
   }
-  const file = await readClusterFile(path);
-  return {
-    contacts: { access: await readAccess({ cluster: path, tls }), scribes: [...contactsOf(file), ...scribes], workers },
-    file,
-  };
+  const { file, access } = await readCluster(settings);
+  return { contacts: { access, scribes: [...contactsOf(file), ...scribes], workers }, file };
 }
 
 /** If no server has told its status, throws a refusal or UNREACHABLE, with the reason for each address. */
 export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
   if (workers.length > 0 || scribes.some(answered)) return;
   const reasons = brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ');
-  const remedy = reasons.includes('certificate') ? '; --tls names the directory with yours' : '';
+  const remedy = reasons.includes('certificate')
+    ? '; --tls names the directory with yours, or give --peers and --secret-file'
+    : '';
   const refusal = brokenLinks.find((link) => link.refusal !== undefined)?.refusal;
   if (refusal !== undefined) throw new ScriptoriumError(refusal, `no server lets this command in: ${reasons}${remedy}`);
   throw new ScriptoriumError('UNREACHABLE', `nobody answers at ${reasons}${remedy}`);
@@ -65,7 +70,7 @@ export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus):
 
 /** For commands that put load on a running cluster: its servers, and the directory with the certificates for it. */
 export async function reachCluster(
-  settings: Omit<Settings<typeof clusterContacts>, 'scribes'>,
+  settings: Pick<Settings<typeof clusterContacts>, 'cluster' | 'workers' | 'tls'>,
 ): Promise<{ readonly contacts: Contacts; readonly tls: string | undefined }> {
   const { contacts } = await contactsIn({ ...settings, scribes: [] });
   assertReached(await new ClusterWatch().poll(contacts));

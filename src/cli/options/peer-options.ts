@@ -12,7 +12,7 @@ export const peerOptions = {
   }),
 };
 
-export interface ByPeers {
+interface ByPeers {
   readonly peers: readonly string[];
   readonly secretFile: string;
 }

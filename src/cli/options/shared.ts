@@ -1,11 +1,13 @@
 /** Command line options that several commands have. */
+
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Access, openSecurity } from '../../net/security.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { type ClusterFile, contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { address, addresses, badOption, choice, directoryPath, filePath, integer, toggle } from './options.ts';
+import { peerOptions, peersIn } from './peer-options.ts';
 
 export const transport = choice({
   description: 'What serves links: with auto, replication is native, and a worker without TLS takes uws for the rest.',
@@ -40,7 +42,9 @@ export const allowBuffered = toggle({
 
 export const json = toggle({ description: 'Print JSON for scripts.' });
 
-export const cluster = filePath({ description: 'Cluster file.', defaultValue: './data/cluster.json' });
+export const DEFAULT_CLUSTER_FILE = './data/cluster.json';
+
+export const cluster = filePath({ description: 'Cluster file.', defaultValue: DEFAULT_CLUSTER_FILE });
 
 export const workers = addresses({ description: 'Workers to ask, where the scribes of the file are all gone.' });
 
@@ -49,6 +53,13 @@ export const tls = directoryPath({
     'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
 });
 
+/** How a command is let in: by a certificate, or by the secret. */
+export const accessOptions = {
+  tls,
+  peers: addresses({ description: 'Any of the nodes or scribes, in place of a cluster file. With --secret-file.' }),
+  secretFile: peerOptions.secretFile,
+};
+
 /** Where certificates are: where the user says, or in `tls` beside a file or in a directory; null if there are none. */
 export function findCertificates(given: string | undefined, beside: string | undefined): string | null {
   const defaultDirectory = beside === undefined ? null : join(beside, 'tls');
@@ -56,24 +67,35 @@ export function findCertificates(given: string | undefined, beside: string | und
 }
 
 export interface ClusterAccess {
-  readonly cluster: string;
+  readonly cluster: string | undefined;
   readonly tls: string | undefined;
+  readonly peers?: readonly string[];
+  readonly secretFile?: string | undefined;
 }
 
-/** Returns the id of the cluster and the certificates to reach it with. They are used until this process ends. */
-export async function readAccess({ cluster: file, tls: given }: ClusterAccess): Promise<Access> {
-  const { clusterId } = await readClusterFile(file);
-  const directory = findCertificates(given, dirname(file));
-  if (directory === null) return { clusterId };
+export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: ClusterAccess): boolean =>
+  (file ?? peers[0] ?? secretFile) !== undefined;
+
+/** Reads the cluster file, or asks the peers for what it would say. The certificates are used until this process ends. */
+export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
+  const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile } = settings;
+  const given = peersIn({ peers, secretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, ['cluster', 'tls']);
+  if (given !== null) return (await import('../../ops/bootstrap/reaching.ts')).askForCluster(peers, given.secretFile);
+  const file = await readClusterFile(path);
+  const { clusterId } = file;
+  const directory = findCertificates(tls, dirname(path));
+  if (directory === null) return { file, access: { clusterId } };
   const { security } = await openSecurity(directory);
   security.credentials?.checkCluster(clusterId);
-  return { clusterId, security };
+  return { file, access: { clusterId, security } };
 }
+
+export const readAccess = async (settings: ClusterAccess): Promise<Access> => (await readCluster(settings)).access;
 
 /** Returns where the servers of a cluster may be found: the scribes in its file, and workers that the user named. */
 export async function readContacts(settings: ClusterAccess, named: readonly string[] = []): Promise<Contacts> {
-  const scribes = contactsOf(await readClusterFile(settings.cluster));
-  return { ...(await readAccess(settings)), scribes, workers: named };
+  const { file, access } = await readCluster(settings);
+  return { ...access, scribes: contactsOf(file), workers: named };
 }
 
 /** The name by which programs import what belongs to the state machine. */

@@ -1,9 +1,11 @@
 /** `certificate …`: makes, lists, renews and withdraws the certificates of a cluster, and replaces their authority. */
+
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type CertifiedRole, hostsIn, uriOf } from '../../../net/tls/certified-name.ts';
+import { askForCluster } from '../../../ops/bootstrap/reaching.ts';
 import { readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
 import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
@@ -323,7 +325,7 @@ const fromSecret = (parent: string): Command =>
       const { name: id, role, days } = settings;
       const given = peersIn(settings, []);
       if (id === undefined || given === null) throw badOption('the name, --peers and --secret-file are needed');
-      const { secret, cluster } = await (await import('../../by-peers.ts')).askForCluster(given, id);
+      const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile);
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
       const [tls, file] = [join(root, 'tls'), join(root, 'cluster.json')];

@@ -33,7 +33,7 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
-import { json, readContacts, tls, workers } from '../../options/shared.ts';
+import { accessOptions, json, readContacts, workers } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
 const parent = 'members';
@@ -44,7 +44,7 @@ const whom = {
     defaultValue: './data/cluster.json',
   }),
   workers,
-  tls,
+  ...accessOptions,
 };
 const waitSeconds = integer({
   description: 'How long to wait until the change is over; it goes on without anybody waiting.',
@@ -136,12 +136,16 @@ async function carryOut(
     );
   if (risk !== null) note(`after this change, ${risk}`);
   const over = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
-  await noteContacts(settings.cluster, over.status.configuration);
+  await noteContacts(settings, over.status.configuration);
   await show(known, over, settings.json);
   return EXIT.done;
 }
 
-async function noteContacts(file: string, configuration: IndexedConfiguration): Promise<void> {
+async function noteContacts(
+  { cluster: file, peers }: Settings<typeof whom>,
+  configuration: IndexedConfiguration,
+): Promise<void> {
+  if (peers.length > 0) return;
   try {
     await writeContacts(
       file,
@@ -275,14 +279,14 @@ const moveMembers = defineCommand({
     const moved = await Promise.all(settings.scribe.map((one) => movedScribe(parseScribe(one), access)));
     // Workers that were started with this file look there for scribes, and no worker can lead before it finds them.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
-    await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
-    const known = await contacts(settings);
+    if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
+    const known = { ...access, scribes: [...addresses] };
     let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
     for (const member of moved) {
       const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
       leader = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
     }
-    await noteContacts(settings.cluster, leader.status.configuration);
+    await noteContacts(settings, leader.status.configuration);
     await show(known, leader, settings.json);
     return EXIT.done;
   },

@@ -6,10 +6,10 @@ import type { History } from '../../../ops/operator/control/history.ts';
 import { withClusterHistory, withDirectoryHistory } from '../../../ops/operator/control/log-source.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../ops/operator/control/replay.ts';
-import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
-import { allowBuffered, json, machineAt, readAccess, tls } from '../../options/shared.ts';
+import { accessOptions, allowBuffered, isClusterGiven, json, machineAt, readCluster } from '../../options/shared.ts';
 import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
 
@@ -21,7 +21,7 @@ const options = {
   from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.' }),
   until,
   archiveKey,
-  tls,
+  ...accessOptions,
   allowBuffered,
   json,
 };
@@ -47,9 +47,9 @@ export const replay = defineCommand({
   ],
   options,
   async run(settings) {
-    const { machine, baseline, dir, cluster, from, json: asJson } = settings;
+    const { machine, baseline, dir, from, json: asJson } = settings;
     if (machine === undefined) throw badOption('--machine is needed');
-    if ([dir, cluster, from].filter((one) => one !== undefined).length !== 1)
+    if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
       throw badOption('either --dir or --cluster or --from is needed');
     if (settings.until !== undefined && from === undefined) throw badOption('--until goes with --from');
     const modules = [
@@ -75,8 +75,7 @@ async function withHistory(
     return await withArchive({ url, keyFile }, async (archive) =>
       use(await historyOfOneCode(archive, settings.until, progress)),
     );
-  const cluster = await readClusterFile(settings.cluster!);
-  const access = await readAccess({ cluster: settings.cluster!, tls: settings.tls });
+  const { file: cluster, access } = await readCluster(settings);
   const { scribes } = (await newestConfiguration(contactsOf(cluster), access)) ?? cluster;
   const addresses = scribes.map(({ address }) => address);
   const unused = (why: string): void => note(`warning: only the scribes' log is replayed, not the archive: ${why}`);

@@ -6,7 +6,7 @@ import { exportSnapshot } from '../../../ops/operator/archive/export.ts';
 import { findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, outputPath, toggle } from '../../options/options.ts';
-import { cluster, json, readContacts, tls } from '../../options/shared.ts';
+import { accessOptions, cluster, json, readContacts } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 
 const parent = 'snapshot';
@@ -18,7 +18,7 @@ const takeSnapshotCommand = defineCommand({
   examples: ['--cluster data/cluster.json'],
   options: {
     cluster,
-    tls,
+    ...accessOptions,
     compact: toggle({ description: 'Drop the log before the snapshot at once, even if readers still need it.' }),
     json,
   },
@@ -38,7 +38,7 @@ const listSnapshots = defineCommand({
   name: 'list',
   summary: 'show the newest snapshot on each scribe',
   examples: ['--cluster data/cluster.json'],
-  options: { cluster, tls, json },
+  options: { cluster, ...accessOptions, json },
   async run({ json: asJson, ...access }) {
     const found = (await findSnapshots(await readContacts(access))).map((asked) => {
       const { scribeId = null, snapshot = null } = scribeIn(asked) ?? {};
@@ -64,7 +64,7 @@ const exportSnapshotCommand = defineCommand({
   examples: ['--cluster data/cluster.json --out monday'],
   options: {
     cluster,
-    tls,
+    ...accessOptions,
     out: outputPath({ description: 'A folder or s3://BUCKET/PREFIX that has no archive yet.' }),
     archiveKey: filePath({
       description:

@@ -6,7 +6,7 @@ import { findLeader } from '../../../ops/operator/control/members.ts';
 import { swapMachine } from '../../../ops/operator/control/swap.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
-import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { accessOptions, cluster, json, readContacts, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 import { dryRun, statePath } from '../../services/typed/state.ts';
 
@@ -21,7 +21,7 @@ const options = {
   path: statePath({ description: 'Which part of the state --dry-run shows, as for `state`.' }),
   cluster,
   workers,
-  tls,
+  ...accessOptions,
   json,
 };
 

@@ -2,7 +2,7 @@
 import { skipEntry } from '../../../ops/operator/control/skip.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, integer } from '../../options/options.ts';
-import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { accessOptions, cluster, json, readContacts, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 
 const options = {
@@ -12,7 +12,7 @@ const options = {
     maximum: Number.MAX_SAFE_INTEGER,
   }),
   cluster,
-  tls,
+  ...accessOptions,
   workers,
   json,
 };

@@ -186,7 +186,11 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
 
 export const status = defineCommand({
   name: 'status',
-  examples: ['--cluster data/cluster.json', '--scribes 127.0.0.1:7101,127.0.0.1:7102 --json'],
+  examples: [
+    '--cluster data/cluster.json',
+    '--peers a:7101 --secret-file token',
+    '--scribes 127.0.0.1:7101,127.0.0.1:7102 --json',
+  ],
   options,
   async run(settings) {
     const { contacts, file } = await contactsIn(settings);

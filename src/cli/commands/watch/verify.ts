@@ -2,11 +2,11 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { compareLogs } from '../../../ops/operator/control/compare-logs.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { verifyBlobs } from '../../../ops/operator/offline/offline-packs.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, filePath } from '../../options/options.ts';
-import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
+import { accessOptions, type ClusterAccess, isClusterGiven, json, readCluster } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, inspectJournal } from './inspect.ts';
 
@@ -15,7 +15,7 @@ const options = {
     description: "A scribe's directory: every block of it is read and checked, nothing is written.",
   }),
   cluster: filePath({ description: "A running cluster's file: the scribes' committed logs are compared." }),
-  tls,
+  ...accessOptions,
   json,
 };
 
@@ -44,9 +44,8 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
 }
 
 async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {
-  const cluster = await readClusterFile(settings.cluster);
+  const { file: cluster, access } = await readCluster(settings);
   const { clusterId } = cluster;
-  const access = await readAccess(settings);
   const compared = await compareLogs(access, (await newestConfiguration(contactsOf(cluster), access)) ?? cluster);
   if (compared.scribes.every(({ state }) => state === 'unreachable'))
     throw new ScriptoriumError(
@@ -69,11 +68,10 @@ export const verify = defineCommand({
   name: 'verify',
   examples: ['--dir data/a', '--cluster data/cluster.json'],
   options,
-  async run({ dir, cluster, tls: directory, json: asJson }) {
-    if (dir !== undefined && cluster !== undefined) throw badOption('--dir does not go with --cluster');
+  async run({ dir, json: asJson, ...access }) {
+    if (dir !== undefined && isClusterGiven(access)) throw badOption('--dir does not go with --cluster');
     if (dir !== undefined) return (await verifyDirectory(dir, asJson)) ? EXIT.done : EXIT.foundWrong;
-    if (cluster !== undefined)
-      return (await verifyCluster({ cluster, tls: directory }, asJson)) ? EXIT.done : EXIT.foundWrong;
+    if (isClusterGiven(access)) return (await verifyCluster(access, asJson)) ? EXIT.done : EXIT.foundWrong;
     throw badOption('--dir or --cluster is needed');
   },
 });

@@ -21,7 +21,15 @@ import {
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
-import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import {
+  accessOptions,
+  type ClusterAccess,
+  cluster,
+  isClusterGiven,
+  json,
+  readContacts,
+  workers,
+} from '../../options/shared.ts';
 import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
 
@@ -75,7 +83,7 @@ const set = defineCommand({
     archiveKey: filePath({ description: 'File with a new key, which all workers need too; without it the key stays.' }),
     cluster,
     workers,
-    tls,
+    ...accessOptions,
     json,
   },
   optionalOperand: 'archive',
@@ -99,7 +107,7 @@ const off = defineCommand({
   name: 'off',
   summary: 'stop archiving; what is in the store stays there',
   examples: ['--cluster data/cluster.json'],
-  options: { cluster, workers, tls, json },
+  options: { cluster, workers, ...accessOptions, json },
   async run(settings) {
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
@@ -161,15 +169,15 @@ const verify = defineCommand({
     cluster: filePath({ description: "A running cluster's file: its archive is meant." }),
     mend: toggle({ description: 'With --cluster: first write what is damaged or missing again, from the scribes.' }),
     archiveKey,
-    tls,
+    ...accessOptions,
     json,
   },
   optionalOperand: 'from',
-  async run({ from, cluster, mend, archiveKey: keyFile, tls: certificates, json: asJson }) {
-    if ((from === undefined) === (cluster === undefined)) throw badOption('either a URL or --cluster is needed');
-    if (mend && cluster === undefined) throw badOption('--mend needs --cluster, whose scribes have the good copies');
-    const contacts = mend ? await readContacts({ cluster: cluster!, tls: certificates }) : null;
-    const place = from === undefined ? await archiveOf({ cluster: cluster!, tls: certificates }) : { url: from };
+  async run({ from, mend, archiveKey: keyFile, json: asJson, ...access }) {
+    if ((from === undefined) !== isClusterGiven(access)) throw badOption('either a URL or --cluster is needed');
+    if (mend && from !== undefined) throw badOption('--mend needs --cluster, whose scribes have the good copies');
+    const contacts = mend ? await readContacts(access) : null;
+    const place = from === undefined ? await archiveOf(access) : { url: from };
     const progress = stepProgress();
     const verified = await withArchive({ ...place, keyFile }, async (archive) => ({
       ...(contacts && { mended: await mendArchive(archive, contacts, progress) }),

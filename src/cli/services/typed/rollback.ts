@@ -5,7 +5,7 @@ import { formatCount, formatCounted } from '../../../base/format.ts';
 import { carryOut, planFor } from '../../../roll-back.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { filePath, text, toggle } from '../../options/options.ts';
-import { cluster, json, machineAt, readContacts, tls, workers } from '../../options/shared.ts';
+import { accessOptions, cluster, json, machineAt, readContacts, workers } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
 import { valueToJson } from './json.ts';
 
@@ -23,7 +23,7 @@ const options = {
   }),
   cluster,
   workers,
-  tls,
+  ...accessOptions,
   json,
 };
 
