@@ -90,7 +90,9 @@ describe('directories', () => {
     cpSync(await certified(await newAuthority(), { clusterId, role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
       recursive: true,
     });
-    await succeed('init', '--cluster', file, '--only', 'b', '--dir', elsewhere);
+    const init = ['init', '--cluster', file, '--only', 'b', '--dir', elsewhere];
+    assert.match((await scriptorium(...init)).stderr, /CHANGE_REFUSED: too few scribes answer/);
+    await succeed(...init, '--never-started');
     const uuid = async (directory: string): Promise<string> =>
       JSON.parse((await scriptorium('inspect', '--json', '--dir', directory)).stdout).identity.storageUuid;
     assert.equal(await uuid(elsewhere), await uuid(join(cluster, 'b')));

@@ -1,9 +1,11 @@
 /** `repair` on real directories damaged by hand: it says what it would do, and does no more than it was told to. */
+
 import assert from 'node:assert/strict';
 import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { repairDirectory } from '../../src/journal.ts';
+import { ScribeNode } from '../../src/node/scribe/node.ts';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -163,6 +165,8 @@ describe('repair', () => {
     const { code } = await repair(directory, '--apply', '--cut', `${SEGMENT}:${block.offset}`);
     assert.equal(code, 0);
     assert.equal(await tailOf(directory), 1);
+    const started = ScribeNode.start({ directory, host: '127.0.0.1', port: 0 }).then((scribe) => scribe.stop());
+    await assert.rejects(started, { code: 'CORRUPT', message: /was cut.*unsafe-recover/ });
   });
 
   test('S01: one bad copy of a header is found, and restored without losing anything', async () => {

@@ -166,6 +166,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
       'init',
       '--cluster',
       cluster.clusterFile,
+      '--never-started',
       '--only',
       'b',
       '--dir',

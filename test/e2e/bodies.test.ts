@@ -181,7 +181,17 @@ test(
       const disk = LoopDisk.create(join(cluster.directory, 'disk'), 128);
       try {
         const directory = join(disk.path, 'a');
-        await succeed('init', '--cluster', cluster.clusterFile, '--only', 'a', '--dir', directory, ...SMALL_SEGMENTS);
+        await succeed(
+          'init',
+          '--cluster',
+          cluster.clusterFile,
+          '--never-started',
+          '--only',
+          'a',
+          '--dir',
+          directory,
+          ...SMALL_SEGMENTS,
+        );
         cluster.scribes[0] = { ...cluster.scribes[0]!, directory };
         await cluster.startAll();
         await using client = await connect(cluster);

@@ -82,7 +82,16 @@ class Planted {
     const parents: Readonly<Record<string, string>> = { a: memory, b: small.path, c: join(cluster.directory, 'lazy') };
     const format = async (place: (typeof cluster.scribes)[0]): Promise<void> => {
       const directory = join(parents[place.id]!, place.id);
-      const flags = ['--only', place.id, '--dir', directory, '--segment-mebibytes', '16', '--allow-buffered'];
+      const flags = [
+        '--never-started',
+        '--only',
+        place.id,
+        '--dir',
+        directory,
+        '--segment-mebibytes',
+        '16',
+        '--allow-buffered',
+      ];
       await operate(cluster, 'init', ...flags);
       cpSync(join(place.directory, 'tls'), join(directory, 'tls'), { recursive: true });
       place.directory = directory;

@@ -52,7 +52,7 @@ describe('a scribe', () => {
     await cluster.endAfter(async () => {
       await withDisk(cluster, async (disk) => {
         const directory = join(disk.path, 'a');
-        const from = ['--cluster', cluster.clusterFile, '--only', 'a'];
+        const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'a'];
         await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
         disk.remountReadOnly();
         const { address } = cluster.scribes[0]!;
@@ -80,7 +80,7 @@ describe('a scribe', () => {
 
 async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
   const directory = join(disk.path, 'a');
-  const from = ['--cluster', cluster.clusterFile, '--only', 'a'];
+  const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'a'];
   await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
   cluster.scribes[0]!.directory = directory;
   await cluster.startAll();
@@ -107,7 +107,7 @@ async function reconnect(redis: RedisClient, worker: { redis: string }): Promise
 
 async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   const directory = join(disk.path, 'c');
-  const from = ['--cluster', cluster.clusterFile, '--only', 'c'];
+  const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'c'];
   await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
   cluster.scribes[2]!.directory = directory;
   const ballast = join(disk.path, 'ballast');

@@ -111,7 +111,16 @@ describe('the members of a running cluster', () => {
       const lost = cluster.scribes[1]!;
       await cluster.process('b').killHard();
       rmSync(lost.directory, { recursive: true });
-      const again = ['init', '--cluster', cluster.clusterFile, '--only', 'b', '--dir', lost.directory];
+      const again = [
+        'init',
+        '--cluster',
+        cluster.clusterFile,
+        '--never-started',
+        '--only',
+        'b',
+        '--dir',
+        lost.directory,
+      ];
       await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --id b/ });
       assert.ok(!existsSync(lost.directory));
     }));

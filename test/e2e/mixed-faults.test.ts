@@ -92,7 +92,7 @@ test('mixed faults: nothing acknowledged is lost, and every process answers SIGT
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
     const directory = join(disk.path, 'c');
-    const only = ['--cluster', cluster.clusterFile, '--only', 'c', '--dir', directory];
+    const only = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'c', '--dir', directory];
     await succeed('init', ...only, ...SMALL_SEGMENTS);
     cluster.scribes[2]!.directory = directory;
     await cluster.startAll();

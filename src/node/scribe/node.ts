@@ -20,6 +20,7 @@ import { hostStatus } from '../../net/status/process-status.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { BlobFiles } from '../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../storage/blobs/object-store.ts';
+import { assertUncut } from '../../storage/cut-mark.ts';
 import { deviceOf, freeBytes } from '../../storage/device.ts';
 import { Journal, type RecoveryReport } from '../../storage/journal.ts';
 import { CLUSTER_SUBLOG, type JournalOptions } from '../../storage/journal-types.ts';
@@ -232,6 +233,7 @@ export class ScribeNode {
       },
     };
     assertFinished(options.directory);
+    assertUncut(options.directory);
     const journal: Journal = await retry(() => Journal.open(journalOptions));
     let node: ScribeNode | null = null;
     let timeSignal: TimeSignal | null = null;

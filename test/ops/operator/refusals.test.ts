@@ -28,7 +28,12 @@ test('without a fit certificate, an operator learns that, and formats nothing', 
     context.after(release);
     return { clusterId, security };
   };
-  await assertNotStarted(file, 's0', await accessWith(admin));
+  const access = await accessWith(admin);
+  const absent = createCluster([1, 2].map((n) => ({ scribeId: `s${n}`, address: `127.0.0.1:${n}` }))).scribes;
+  const three = { ...file, scribes: [file.scribes[0]!, ...absent] };
+  await assertNotStarted({ ...file, scribes: three.scribes.slice(0, 2) }, 's1', access);
+  await assert.rejects(assertNotStarted(three, 's1', access), /too few scribes answer/);
+  await assertNotStarted(three, 's1', access, true);
 
   const pair = createCluster([
     { scribeId: 's0', address: scribe.address },
@@ -49,7 +54,7 @@ test('without a fit certificate, an operator learns that, and formats nothing', 
     [await certified(authority, { clusterId, role: 'scribe', id: 'gone' }), 'FORBIDDEN', /no member/],
   ] as const) {
     const contacts = { ...(await accessWith(tls)), scribes: [scribe.address, '127.0.0.1:1'], workers: [] };
-    await assert.rejects(assertNotStarted(file, 's0', contacts), { code: 'CHANGE_REFUSED', message });
+    await assert.rejects(assertNotStarted(file, 's0', contacts, true), { code: 'CHANGE_REFUSED', message });
     await assert.rejects(findLeader(contacts), { code, message });
     await assert.rejects(skipEntry(contacts, 2), { code, message });
     await assert.rejects(newestConfiguration(contacts.scribes, contacts), { code, message });

@@ -1,4 +1,5 @@
 /** `repair`: prints how to repair a stopped scribe's directory. Files change only with `--apply`. */
+import { withCutMark } from '../../../storage/cut-mark.ts';
 import {
   type Cut,
   type CutPlace,
@@ -6,10 +7,11 @@ import {
   type RepairPlan,
   repairAnyDirectory,
 } from '../../../storage/journal-tools.ts';
+import { DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
-import { formatTable, print, printJson } from '../../output.ts';
+import { formatTable, note, print, printJson } from '../../output.ts';
 import { describeVerdict, tellFailure } from '../watch/inspect.ts';
 
 const options = {
@@ -44,7 +46,7 @@ function advise(plan: RepairPlan): string {
     return plan.headers.length > 0 ? 'it opens; a header can be restored' : 'nothing: it opens by itself';
   }
   if (plan.cut === null) return 'nothing here: use a new directory; a cluster of scribes has the entries elsewhere';
-  return 'a scribe of a cluster is better replaced by a new one: a cut may forget entries and votes that it acknowledged';
+  return 'a scribe of a cluster is better replaced by a new one: after a cut, only `unsafe-recover` takes its directory';
 }
 
 function printPlan(plan: RepairPlan): void {
@@ -81,7 +83,10 @@ export const repair = defineCommand({
       else printPlan(plan);
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
-    const repaired = await repairAnyDirectory(dir, place);
+    const carryOut = () => repairAnyDirectory(dir, place);
+    const cutsScribe = place !== null && plan.identity?.scribeId !== DURABLE_LOG_OWNER;
+    const repaired = await (cutsScribe ? withCutMark(dir, carryOut) : carryOut());
+    if (cutsScribe) note('no scribe starts on this directory any more; `unsafe-recover` makes a new cluster from it');
     const after = await planRepair(dir);
     if (asJson) printJson({ ...told(after), repaired });
     else {

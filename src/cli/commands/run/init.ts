@@ -64,6 +64,7 @@ const options = {
   archiveTiering: archiveOptions.archiveTiering,
   ...quorumNumbers,
   only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.' }),
+  neverStarted: toggle({ description: 'With --only: this scribe has never run. Never say so of a lost disk.' }),
   segmentMebibytes: integer({
     description: 'Size of a journal segment file.',
     defaultValue: 64,
@@ -168,6 +169,7 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
     cluster,
     only,
     await readAccess({ cluster: file, tls: findCertificates(settings.tls, dir) ?? undefined }),
+    settings.neverStarted,
   );
   if (url !== undefined) {
     const { restored } = cluster;
@@ -183,6 +185,7 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
 function checkTogether(settings: Settings<typeof options>): void {
   const { cluster, only, from } = settings;
   if ((cluster === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
+  if (settings.neverStarted && only === undefined) throw badOption('--never-started goes with --only');
   if (settings.tls !== undefined && only === undefined)
     throw badOption('--tls goes with --only; --certificates makes new ones');
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
@@ -223,7 +226,7 @@ export const init = defineCommand({
   name: 'init',
   examples: [
     '--dir data --scribe a=10.0.0.1:7101,b=10.0.0.2:7101,c=10.0.0.3:7101',
-    '--cluster cluster.json --only b --dir /var/lib/scriptorium/b',
+    '--cluster cluster.json --only b --never-started --dir /var/lib/scriptorium/b',
     '--dir restored --scribe a=127.0.0.1:7101 --from s3://backups/orders --until 2026-03-01T14:05:00Z',
   ],
   options,

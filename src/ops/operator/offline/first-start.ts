@@ -11,9 +11,14 @@ import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.
 
 /**
  * Rejects with CHANGE_REFUSED if a scribe reports a newer term or more log entries than a new cluster has, or refuses to
- * tell. If no scribe is there, it resolves: nothing then tells whether the cluster was in use.
+ * tell. One that is silent may have made a quorum with this one, so then it takes the operator's word: `neverStarted`.
  */
-export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, access: Access): Promise<void> {
+export async function assertNotStarted(
+  file: ClusterFile,
+  scribeId: ScribeId,
+  access: Access,
+  neverStarted = false,
+): Promise<void> {
   const asked = await askEach(contactsOf(file), access);
   const { index, term } = firstEntry(file);
   const living = asked
@@ -21,7 +26,17 @@ export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, ac
     .find((status) => status !== null && (status.term > term || status.tail.index > index));
   if (living === undefined || living === null) {
     const refusal = refusalAmong(asked);
-    if (refusal === null) return;
+    const others = file.scribes.filter((member) => member.scribeId !== scribeId);
+    const allAnswer = others.every(({ storageUuid }) =>
+      asked.some((one) => scribeIn(one)?.storageUuid === storageUuid),
+    );
+    if (refusal === null && (neverStarted || (others.length > 0 && allAnswer))) return;
+    if (refusal === null)
+      throw new ScriptoriumError(
+        'CHANGE_REFUSED',
+        `too few scribes answer to tell that the cluster is new; nothing was formatted. If ${scribeId} has never run, add ` +
+          `--never-started. If its disk was lost, that would lose writes: use scribe --join and members replace --id ${scribeId}`,
+      );
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
       `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); nothing was formatted; ` +

@@ -1,0 +1,35 @@
+/** Marks the directory of a scribe whose log was cut. It has forgotten entries or votes, so it must never vote again (R26). */
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { syncFolder } from './blobs/new-file.ts';
+import { cannotMake } from './file-errors.ts';
+
+const markIn = (directory: string): string => join(directory, 'log-was-cut');
+
+/** The mark is durable before `cut` begins. */
+export async function withCutMark<T>(directory: string, cut: () => Promise<T>): Promise<T> {
+  const path = markIn(directory);
+  const isNew = !existsSync(path);
+  try {
+    await writeFile(path, '');
+    await syncFolder(directory);
+  } catch (cause) {
+    throw cannotMake(path, cause);
+  }
+  return await cut().catch(async (error: unknown) => {
+    if (isNew && isScriptoriumError(error) && error.code === 'LOCKED') await rm(path);
+    throw error;
+  });
+}
+
+/** Throws CORRUPT if the directory is marked. Even a scribe that seems alone may have lost the entry that added others. */
+export function assertUncut(directory: string): void {
+  if (!existsSync(markIn(directory))) return;
+  throw new ScriptoriumError(
+    'CORRUPT',
+    `the log in ${directory} was cut, so this scribe may have forgotten what it has acknowledged; replace it, or if the ` +
+      `others are no quorum, run \`scriptorium unsafe-recover --from ${directory}\``,
+  );
+}
