@@ -11,6 +11,8 @@ x-node: &node
     - --admin=0.0.0.0:7190
     - --machine=scriptorium/logs
   restart: unless-stopped
+  # The last node to stop takes a snapshot, for up to 25 s.
+  stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
   secrets: [token]
