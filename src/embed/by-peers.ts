@@ -2,8 +2,10 @@
  * Runs a scribe, a worker or both, which know their cluster only by its peers and a secret. `startNode` and every command with
  * `--peers` go through here; they differ only in the further options that they give to the servers.
  */
+
 import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
+import { nextChange } from '../base/changes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { PeriodicTask } from '../base/periodic-task.ts';
@@ -15,7 +17,7 @@ import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-p
 import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
-import { findCluster, whyLeftBehind } from '../ops/bootstrap/finding.ts';
+import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/finding.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
@@ -29,6 +31,7 @@ import type { JournalIdentity } from '../storage/journal-types.ts';
 
 const WORKER_PORT = 7120;
 const CHECK_MILLIS = 5000;
+const LOOK_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was first started without an address. */
 const FIRST = 'first';
 
@@ -132,9 +135,10 @@ export class Servers {
   readonly #controller = new AbortController();
   #fail: (cause: unknown) => void = () => {};
   #hasStarted = false;
+  #hasFailed = false;
   #port: SharedPort | null = null;
   #joining: Promise<void> | null = null;
-  #watch: PeriodicTask | null = null;
+  readonly #watches: PeriodicTask[] = [];
   #stopping: Promise<void> | null = null;
 
   /** Resolves when all roles run, or as soon as that depends on others. If it rejects, nothing is left running. */
@@ -158,7 +162,10 @@ export class Servers {
     this.#peering = new Peering({ ...plan, others, signal });
     this.#joiner = new Waiting(plan.log, signal);
     this.failed = new Promise((resolve) => {
-      this.#fail = (cause) => void (signal.aborted || resolve(cause));
+      this.#fail = (cause) => {
+        this.#hasFailed = true;
+        if (!signal.aborted) resolve(cause);
+      };
     });
     this.started = this.#start(own);
     this.started.catch(this.#fail);
@@ -173,6 +180,19 @@ export class Servers {
     return joining ?? this.worker?.whyNotReady() ?? status?.notReady ?? null;
   }
 
+  /**
+   * Resolves with true when `holds`, or with false if the servers end. It looks whenever they announce a change. Nothing announces
+   * that a copy has caught up, since that would burden each append, so it also looks in between, ever more rarely.
+   */
+  async until(holds: () => boolean): Promise<boolean> {
+    let millis = LOOK_MILLIS.min;
+    while (!this.#hasFailed && this.#stopping === null) {
+      if (holds()) return true;
+      millis = (await nextChange(millis)) ? LOOK_MILLIS.min : Math.min(LOOK_MILLIS.max, 2 * millis);
+    }
+    return false;
+  }
+
   /** Ends what is under way, lets the worker hand over the lead, and frees the port and the directory. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -182,15 +202,15 @@ export class Servers {
   async #stop(): Promise<void> {
     this.#controller.abort(new ScriptoriumError('CLOSED', 'the node was stopped'));
     await this.started.catch(() => {});
-    this.#watch?.stop();
-    try {
-      await this.worker?.stop();
-      await this.scribe?.stop();
-    } finally {
-      await this.#joining;
-      await this.#port?.close();
-      this.#plan.secret?.close();
-    }
+    for (const watch of this.#watches) watch.stop();
+    const errors: unknown[] = [];
+    for (const server of [this.worker, this.scribe]) await server?.stop().catch((error) => errors.push(error));
+    await this.#joining;
+    this.#plan.secret?.close();
+    const closed = this.#port?.close();
+    // A server that has failed to stop may keep its connections for ever.
+    if (errors.length > 0) throw errors[0];
+    await closed;
   }
 
   get #scribes(): readonly string[] {
@@ -223,22 +243,27 @@ export class Servers {
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const seat = { ...role, own, listen };
-    const mayBeMissed = given !== undefined && this.#plan.peers.length === 0 && peering.secret !== null;
+    // The separate workers of a single scribe call it until it has another cluster, so that one cannot wait for silence.
+    const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
+    const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
     while (formatted === null) {
       await form(peering, seat, this.security, mayBeMissed);
       formatted = await readVolume(role);
     }
     await checkOwnership(peering, seat, formatted);
-    if (peering.secret === null) await runWithoutSecret(seat, formatted);
+    if (peering.secret === null) await runWithoutSecret(peering, seat, formatted);
     else await takeFirstSecret(peering, seat, formatted);
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
     this.#proceed();
-    this.scribe = await role.start({ ...listen, advertise: own.address, tls, identity: { storageUuid } });
+    const scribe = await role.start({ ...listen, advertise: own.address, tls, identity: { storageUuid } });
     this.security = tls;
-    void this.scribe.failed.then(this.#fail);
-    this.#joining = this.#join(this.scribe).catch(this.#fail);
+    this.scribe = scribe;
+    void scribe.failed.then(this.#fail);
+    this.#joining = this.#join(scribe).catch(this.#fail);
+    const compare = async () => reportUnlisted(peering, scribe);
+    this.#watches.push(periodicJob(scribe.metrics.troubles, 'it cannot compare its peers', CHECK_MILLIS, compare));
   }
 
   async #join(scribe: ScribeNode): Promise<void> {
@@ -289,9 +314,10 @@ export class Servers {
     this.security = tls;
     void worker.failed.then(this.#fail);
     if (peering.others.length === 0) return;
-    this.#watch = periodicJob(worker.troubles, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
+    const watch = periodicJob(worker.troubles, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
       const error = await whyLeftBehind(peering, worker, scribes.length);
       if (error !== null) this.#fail(error);
     });
+    this.#watches.push(watch);
   }
 }

@@ -1,6 +1,6 @@
 /** The node's end of the application's calls. Answers each of them once. */
 import type { MessagePort } from 'node:worker_threads';
-import { pause, systemClock } from '../base/clock.ts';
+import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Call, Calls } from '../node/client/calls.ts';
@@ -14,9 +14,6 @@ import type { Answer, Request } from './channel/messages.ts';
 import { queriesIn } from './channel/shared-reads.ts';
 import { REQUESTS, type RequestContext, type Requests } from './requests.ts';
 import type { Servers } from './servers.ts';
-
-/** Readiness is a verdict on many things, time among them, so no event tells of it. */
-const READY_POLL_MILLIS = 20;
 
 export class Callee {
   readonly #port: MessagePort;
@@ -105,11 +102,17 @@ export class Callee {
   }
 
   async #ready(options: CallOptions): Promise<void> {
-    const left = await this.#wait<number>(options, async (call) => {
-      while (!call.settled && this.#servers.whyNotReady() !== null) await pause(READY_POLL_MILLIS);
-      call.resolve(call.remainingMillis);
-    });
-    await this.#servers.worker?.ready({ ...options, deadlineMillis: left });
+    const servers = this.#servers;
+    const caughtUp = (within: CallOptions): Promise<number> =>
+      this.#wait<number>(within, async (call) => {
+        if (await servers.until(() => call.settled || servers.whyNotReady() === null))
+          call.resolve(call.remainingMillis);
+      });
+    const deadlineMillis = await caughtUp(options);
+    const end = systemClock.now() + deadlineMillis;
+    await servers.worker?.ready({ ...options, deadlineMillis });
+    // The first session waits until the leader has stored the code. By then, this node may be behind or without a leader.
+    await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 
   #wait<Result>({ evenIfFull: _, ...options }: ProposeOptions, begin: (call: Call<Result>) => void): Promise<Result> {

@@ -1,4 +1,5 @@
 /** Nodes with real ports, disks and TLS. The simulator's `wipedNode` and `grownNode` try the same under faults. */
+
 import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
@@ -10,14 +11,14 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../src/base/log.ts';
 import { type NodeSettings, type Servers, startServers } from '../../src/embed/servers.ts';
-import { type LogService, startNode } from '../../src/index.ts';
+import type { LogService } from '../../src/index.ts';
 import { splitAddress } from '../../src/net/address.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 
 const LONG = { deadlineMillis: 60_000 };
-const BOTH = ['scribe', 'worker'] as const;
 const secret = 's'.repeat(32);
 
 function machineOf(version: number) {
@@ -36,11 +37,18 @@ function machineOf(version: number) {
 
 const machine = machineOf(1);
 const write = (service: LogService, text: string) => service.propose(Buffer.from(text), LONG);
-const read = async (service: LogService, options = LONG) =>
-  Buffer.from(await service.read(Buffer.of(0), options)).toString();
+const read = async (service: LogService) => Buffer.from(await service.read(Buffer.of(0), LONG)).toString();
 
 const untilSays = (servers: Servers, why: RegExp) =>
-  until(`${why}`, () => why.test(servers.whyNotReady() ?? 'ready') || undefined);
+  until(`${why}`, () => why.test(servers.whyNotReady() ?? 'ready') || undefined).catch(() =>
+    assert.match(servers.whyNotReady() ?? 'ready', why),
+  );
+
+/** Saves the last snapshot of a worker. */
+async function kill(servers: Servers): Promise<void> {
+  await servers.worker?.kill();
+  await servers.stop();
+}
 
 async function threeAt(context: TestContext, host: string) {
   const peers = (await freePorts(3)).map((port) => `${host}:${port}`);
@@ -48,7 +56,7 @@ async function threeAt(context: TestContext, host: string) {
   const of = (n: number) => ({ directory: join(root, 'missing', `${n}`), address: peers[n]!, peers, secret, machine });
   const start = async (settings: NodeSettings): Promise<Servers> => {
     const servers = await startServers(settings, { log: silentLogger });
-    context.after(() => servers.worker?.kill().then(() => servers.stop()) ?? servers.stop());
+    context.after(() => kill(servers).catch(() => {}));
     return servers;
   };
   return { peers, of, start };
@@ -102,22 +110,19 @@ test('a node with only a directory grows to three, with a secret and new code at
   const bare = { directory: of(0).directory, machine };
   const alone = await start(bare);
   await write(alone.worker!, 'a');
-  await alone.stop();
+  await alone.worker!.kill();
+  context.mock.method(alone.worker!, 'stop', () => Promise.reject(new Error('stuck')));
+  await assert.rejects(alone.stop(), /stuck/); // the directory is free all the same
   const b = await start({ ...of(1), roles: ['scribe'], peers: peers.toSpliced(1, 1) });
   const a = await start({ ...of(0), machine: machineOf(2) });
   const c = await start({ ...of(2), roles: ['scribe'], secret: Buffer.from(`${secret}\n`) });
   for (const servers of [a, b, c]) await untilSays(servers, /^ready$/);
   await write(a.worker!, 'b');
-  const guest = await start({
-    roles: ['worker'],
-    address: `localhost:${await freePorts(1)}`,
-    peers,
-    secret,
-    machine: machineOf(2),
-  });
-  await untilSays(guest, /^ready$/);
-  await a.stop();
-  assert.equal(await read(guest.worker!), 'ab');
+  assert.equal(await read(a.worker!), 'ab');
+  const secretFile = join(writeTree({ secret }), 'secret');
+  const { stdout, stderr } = await scriptorium('status', '--json', '--peers', b.address, '--secret-file', secretFile);
+  assert.equal(JSON.parse(stdout || '{}').scribes?.length, 3, stderr);
+  await kill(a);
 
   await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /further members/ });
   await c.stop();
@@ -128,45 +133,20 @@ test('a node with only a directory grows to three, with a secret and new code at
     await start({ ...of(2), directory: temporaryDirectory(), secret: `${secret}!` }),
     /not of this secret/,
   );
+
+  // It loses its disk and its peers while no worker runs, so nobody calls it.
+  await b.stop();
+  rmSync(bare.directory, { recursive: true });
+  const forgetful = { ...of(0), peers: undefined, roles: ['scribe'] } as const;
+  const stray = await start(forgetful);
+  await stray.started;
+  await start({ ...of(1), machine: machineOf(2) });
+  await until('it is told', () => stray.scribe!.summary.troubles.find(({ code }) => code === 'second-cluster'));
+  await stray.stop();
+  await assert.rejects(start({ ...forgetful, secret: undefined }), { code: 'BAD_OPTION', message: /has had one/ });
   rmSync(bare.directory, { recursive: true });
   await untilSays(
-    await start({ ...of(0), peers: undefined }),
+    await start({ ...of(0), peers: [a.address] }),
     /call this address, so no new one is formed: give peers/,
   );
-});
-
-test('a cluster of one serves while its new peers are absent, and reports them', async (context) => {
-  const { of, start } = await threeAt(context, '127.0.0.1');
-  const alone = await start({ ...of(0), peers: [], secret: undefined });
-  await write(alone.worker!, 'a');
-  await alone.stop();
-  const servers = await start(of(0));
-  await servers.started;
-  assert.equal(await read(servers.worker!), 'a');
-  await until(
-    'a trouble',
-    () => servers.worker!.troubles.list().some(({ code }) => code === 'absent-peer') || undefined,
-  );
-});
-
-test('a node that has lost its disk does not vote as its former self', async (context) => {
-  const { of } = await threeAt(context, '127.0.0.1');
-  const start = async (n: number, roles: NodeSettings['roles'] = ['scribe']) => {
-    const node = await startNode({ ...of(n), logger: silentLogger, roles });
-    context.after(() => node.stop());
-    return node;
-  };
-  const [a, b, c] = await Promise.all([start(0, BOTH), start(1), start(2)]);
-  await write(a, 'a');
-  await c.stop();
-  await write(a, 'b');
-  await a.stop();
-  await b.stop();
-  rmSync(of(1).directory, { recursive: true });
-  const [blank, behind] = await Promise.all([start(1), start(2, BOTH)]);
-  await until('the blank scribe runs', async () => (await blank.status()).scribe?.state === 'not-member' || undefined);
-  await assert.rejects(read(behind, { deadlineMillis: 1500 }), { outcome: 'not-executed' });
-  await start(0);
-  assert.equal(await read(behind), 'ab');
-  await blank.ready(LONG);
 });

@@ -109,6 +109,20 @@ export const ABSENT_PEER: TroubleKind = {
   remedy: 'start that peer with the same peers and secret and an empty directory, or take it off the list',
 };
 
+export const UNLISTED_MEMBER: TroubleKind = {
+  code: 'unlisted-member',
+  severity: 'warning',
+  costs: 'if the listed disks are lost, a second cluster may be formed',
+  remedy: 'restart it with all members as its peers',
+};
+
+export const SECOND_CLUSTER: TroubleKind = {
+  code: 'second-cluster',
+  severity: 'bad',
+  costs: 'writes go to two logs, and only one can be kept',
+  remedy: 'restart it with its peers and an empty directory, or stop the callers',
+};
+
 export const FAULTY_PEER: TroubleKind = {
   code: 'faulty-peer',
   severity: 'warning',
@@ -159,6 +173,8 @@ export const SERVER_TROUBLES: readonly TroubleKind[] = [
   UNVERIFIED_REPLAY,
   DUPLICATE_SERVER,
   ABSENT_PEER,
+  UNLISTED_MEMBER,
+  SECOND_CLUSTER,
   FAULTY_PEER,
   FAILING_REPAIR,
   FAILING_COMPACTION,

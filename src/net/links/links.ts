@@ -4,7 +4,13 @@ import type { NativeLink } from '../../base/addon/addon.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { DUPLICATE_SERVER, FAULTY_PEER, FULL_PORT, RECURRING_MILLIS } from '../../base/troubles/kinds.ts';
+import {
+  DUPLICATE_SERVER,
+  FAULTY_PEER,
+  FULL_PORT,
+  RECURRING_MILLIS,
+  SECOND_CLUSTER,
+} from '../../base/troubles/kinds.ts';
 import { Troubles } from '../../base/troubles/troubles.ts';
 import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
@@ -19,6 +25,7 @@ import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../security.ts';
+import { foreignClusterIn } from '../tls/explain.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
@@ -457,6 +464,7 @@ export class Links {
     if (this.#closed) return;
     this.#refusals += 1;
     if (wanted === undefined && error.code === 'OVERLOADED') this.#reportFull(error);
+    if (wanted === undefined) this.#reportIfMissed(foreignClusterIn(error));
     const why = `${error.code}: ${error.message}`;
     const shouldReport =
       wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
@@ -464,6 +472,13 @@ export class Links {
     // Log no warning if a connection ends before the handshake: cancelled clients and port probes cause this, too.
     if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'no handshake');
     else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
+  }
+
+  /** A member that has lost both its disk and its list of peers forms a cluster of one. Only the calls of the others show that. */
+  #reportIfMissed(callers: string | null): void {
+    if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
+    const what = `it is a cluster of one, but servers of the cluster ${callers} call its address`;
+    this.#troubles.report(SECOND_CLUSTER, what, { forMillis: DUPLICATE_MILLIS });
   }
 
   #reportFull(cause?: ScriptoriumError): void {

@@ -28,3 +28,7 @@ export const explainTls = (error: TlsError): string => REASONS.get(codeOf(error)
 
 /** Whether somebody has answered, and the connection failed over certificates. */
 export const isAboutCertificates = (error: TlsError): boolean => REASONS.has(codeOf(error));
+
+/** The cluster of a server whose certificate was refused only because it is for that cluster; null for any other refusal. */
+export const foreignClusterIn = ({ message }: Error): string | null =>
+  /^the certificate of (?:scribe|worker) \S+ is for the cluster (\w+)$/.exec(message)?.[1] ?? null;

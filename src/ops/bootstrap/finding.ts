@@ -1,6 +1,6 @@
 /** How a worker finds the cluster that the peers have formed, and notices when they have another. */
 import { ScriptoriumError } from '../../base/errors.ts';
-import { ABSENT_PEER } from '../../base/troubles/kinds.ts';
+import { ABSENT_PEER, UNLISTED_MEMBER } from '../../base/troubles/kinds.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
@@ -74,4 +74,11 @@ export async function whyLeftBehind(peering: Peering, worker: BareWorker, count:
   if (theirs === clusterId) return null;
   const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${theirs}`;
   return new ScriptoriumError('WRONG_CLUSTER', `${why}; start this worker again`);
+}
+
+/** Blank scribes form a cluster with those that they list, so a list is a guard only while it has all members. */
+export function reportUnlisted({ others, names }: Peering, { summary, metrics: { troubles } }: ScribeNode): void {
+  const voters = summary.configuration.scribes.map(({ address }) => address);
+  if (voters.length <= others.length + 1) troubles.clear(UNLISTED_MEMBER);
+  else troubles.report(UNLISTED_MEMBER, `its ${names.peers} lack some of the members: ${voters.join(', ')}`);
 }

@@ -50,6 +50,10 @@ async function askToJoin(
 ): Promise<string> {
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
+  // Ids come from first addresses. A newcomer at the address that a peer has left must not push that peer out.
+  const moved = configuration.scribes.find((one) => one.scribeId === scribeId && one.address !== address);
+  if (moved !== undefined && moved.storageUuid !== storageUuid && contacts.scribes.includes(moved.address))
+    return `its id ${scribeId} belongs to the peer at ${moved.address}; give it another address and an empty directory`;
   const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
   if (change === null)
     return isMember(configuration, storageUuid)
@@ -66,8 +70,10 @@ async function whyLost(contacts: Contacts): Promise<string | null> {
   const met = scribesAmong(await askEach(contacts.scribes, contacts));
   const configuration = newestAmong(met);
   if (configuration === null || configuration.index === 0) return null;
-  const lost = votersOf(configuration).filter(({ scribeId, storageUuid }) =>
-    met.some(({ status }) => status.scribeId === scribeId && status.storageUuid !== storageUuid),
+  const lost = votersOf(configuration).filter(
+    ({ scribeId, storageUuid, address }) =>
+      met.every(({ status }) => status.storageUuid !== storageUuid) &&
+      met.some(({ status }) => status.scribeId === scribeId || status.address === address),
   );
   const remains = (uuid: string): boolean => !lost.some(({ storageUuid }) => storageUuid === uuid);
   if (isVoteQuorum(configuration, remains) && isCommitQuorum(configuration, remains)) return null;

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
-import { isScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { signCode } from '../../net/tls/code-signature.ts';
 import { signatureOf, withSignature } from '../../node/machine/programs/stored-bundle.ts';
 import { replaceClusterFile } from '../operator/files/cluster-file.ts';
@@ -14,13 +14,26 @@ import type { Peering } from './peering.ts';
 import type { Formatted, Seat, Volume } from './volume.ts';
 
 const markIn = (directory: string): string => join(directory, 'no-secret');
+const secretMarkIn = (directory: string): string => join(directory, 'has-secret');
 const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
+
+/** A scribe must start on a full disk, since only then can it drop log. */
+function unlessFull(error: unknown): void {
+  if (!isScriptoriumError(error) || error.code !== 'NO_SPACE') throw error;
+}
 
 /** Leaves a mark for `takeFirstSecret`, and a cluster file, by which commands find a port that may be another at each start. */
 export async function runWithoutSecret(
+  { names }: Peering,
   { directory, own }: Seat,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
+  // An unset variable must not open the node to all users of the machine, whose code the next start would sign.
+  if (existsSync(secretMarkIn(directory)))
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `${names.secret}: it is missing, and this node has had one; to do without, remove ${secretMarkIn(directory)}`,
+    );
   const scribes = [{ scribeId, storageUuid, address: own.address }];
   try {
     if (!existsSync(markIn(directory))) await replaceFile(markIn(directory), '');
@@ -31,8 +44,7 @@ export async function runWithoutSecret(
       scribes,
     });
   } catch (error) {
-    // A scribe must start on a full disk, since only then can it drop log.
-    if (!isScriptoriumError(error) || error.code !== 'NO_SPACE') throw error;
+    unlessFull(error);
   }
   await rmdir(join(directory, 'tls')).catch(() => {}); // commands would look for certificates in what forming has left
 }
@@ -47,7 +59,10 @@ export async function takeFirstSecret(
   formatted: Formatted,
 ): Promise<void> {
   const mark = markIn(directory);
-  if (!existsSync(mark) || formatted.members.length !== 1) return;
+  if (!existsSync(secretMarkIn(directory))) await replaceFile(secretMarkIn(directory), '').catch(unlessFull);
+  if (!existsSync(mark)) return;
+  // What it has copied from others is not signed, and neither once it is alone again.
+  if (formatted.members.length !== 1) return await removeFile(mark);
   const { credentials } = await peering.securityOf({
     clusterId: formatted.clusterId,
     role: 'worker',

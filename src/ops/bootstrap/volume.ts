@@ -10,6 +10,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Index, ScribeMember } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
+import { foreignClusterIn } from '../../net/tls/explain.ts';
 import { recoverLog } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
@@ -85,10 +86,10 @@ export async function form(peering: Peering, seat: Seat, security: Security, may
   const { directory, allowBuffered, own } = seat;
   let blank = await store(seat, await recall(peering, seat));
   let call = { at: systemClock.now(), why: 'it has no peers, and listens whether a cluster misses it' };
-  const refused = (_remote: string, { message }: Error): void => {
-    const caller = /^the certificate of (?:scribe|worker) \S+ is for (the cluster \w+)$/.exec(message)?.[1];
-    const why = `servers of ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
-    if (caller !== undefined) call = { at: systemClock.now(), why };
+  const refused = (_remote: string, error: Error): void => {
+    const caller = foreignClusterIn(error);
+    const why = `servers of the cluster ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
+    if (caller !== null) call = { at: systemClock.now(), why };
   };
   const port = await answerPeers({ ...seat.listen, security, refused }, () => answerOf(own, blank));
   try {

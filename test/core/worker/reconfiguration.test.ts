@@ -61,6 +61,27 @@ describe('a leader that changes the members', () => {
     assert.deepEqual([heard('a', 2), heard('b', 2)].flat(), ['configurationNotice', 'append']);
   });
 
+  test('R26: tells a non-voter where a scribe has moved, once the scribes say that it still leads', () => {
+    const { bench } = asked(replaceC);
+    const notices = (effects: WorkerEffects) => sent(effects, 'configurationNotice');
+    const confirm = (index: number, round: number) =>
+      ['a', 'b'].flatMap((name) => notices(bench.acknowledge(`scribe:${name}`, at(index, 1), null, round)));
+    bench.linkScribe('d');
+    assert.equal(confirm(2, 1).length, 1);
+    const member = { scribeId: 'b', storageUuid: 'b', address: 'b:9' };
+    const change: MembershipChange = { kind: 'replace', scribeId: 'b', member };
+    assert.deepEqual(notices(bench.core.step({ kind: 'change', request: 8, change }, bench.now)), []);
+    assert.deepEqual(confirm(3, 1), [], 'these answers are to a question from before');
+    assert.deepEqual(
+      confirm(3, 2).map((notice) => notice.configuration.configuration.scribes[1]),
+      [member],
+    );
+    bench.acknowledge('scribe:d', at(3, 1));
+    bench.now += 50;
+    bench.core.step({ kind: 'tick' }, bench.now);
+    assert.notEqual(inForce(bench).outgoing, undefined, 'the change goes on');
+  });
+
   test('N18: a scribe that has moved is written down while a non-voter is awaited, which goes on and is waited for by its own', () => {
     const { bench } = asked(replaceC);
     const moved = { scribeId: 'b', storageUuid: 'b', address: 'b:9' };

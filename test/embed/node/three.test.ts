@@ -19,6 +19,9 @@ after(() => Promise.all([...running.keys()].map((node) => node.stop())));
 const root = temporaryDirectory();
 const [fourth, ...peers] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
 const common = { peers, secret: '4f1c9a7be2d05836'.repeat(4), electionTimeoutMillis: 800 };
+const warnings: string[] = [];
+const warn = (_: object, message: string): void => void warnings.push(message);
+const logger = { ...silentLogger, warn, error: warn };
 const tasks: { node: Node; term: number; signal: AbortSignal }[] = [];
 
 /** Keeps what the machine prints out of the report. */
@@ -27,7 +30,7 @@ let printed = 0;
 mock.method(process.stdout, 'write', (bytes: Uint8Array) => (bytes.length > 60_000 ? ++printed > 0 : write(bytes)));
 
 async function startAt(address: string): Promise<Node> {
-  const { node, thread } = await start({ ...common, address, directory: join(root, address), logger: silentLogger });
+  const { node, thread } = await start({ ...common, address, directory: join(root, address), logger });
   running.set(node, thread);
   void node.whileLeader((signal, term) => tasks.push({ node, term, signal }));
   return node;
@@ -89,6 +92,12 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
   );
   const { leader, follower } = await roles();
   assert.deepEqual(follower.leader, { address: leader.address, term: leader.leader?.term, isSelf: false });
+  // A host may be so busy that the first leader is lost, and that is rightly told.
+  const excused = tasks.length > 1 ? ['cannot serve', 'serves again'] : [];
+  assert.deepEqual(
+    warnings.filter((message) => !excused.includes(message)),
+    [],
+  );
 });
 
 test('a blocked event loop and a full thread pool change no leader and hold up no other node, even if the machine prints', async (context) => {

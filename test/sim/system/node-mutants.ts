@@ -44,4 +44,11 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }],
   },
+  {
+    name: 'a newcomer takes the place of the peer that has left its address',
+    scenario: 'mislistedNode',
+    caughtBy: 'mistake-unnoticed',
+    seed: 1,
+    patches: patch('joining', 'moved !== undefined', 'false'),
+  },
 ];

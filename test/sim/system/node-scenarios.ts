@@ -171,3 +171,49 @@ export async function grownNode(world: World): Promise<void> {
   await cluster.complete();
   await witness.judge();
 }
+
+/** A cluster of one grows while the lists of peers lag behind, or run ahead. Each is reported, and no member is pushed out. */
+export async function mislistedNode(world: World): Promise<void> {
+  const { cluster, witness, a, b, c } = begin(world);
+  const restart = (node: Worker, ...peers: Worker[]): void => {
+    cluster.kill(node);
+    cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf) });
+  };
+  const demandTrouble = async (role: 'scribe' | 'worker', code: string): Promise<void> => {
+    const isTold = () => cluster.serversOf(a)?.[role]?.summary.troubles.some((one) => one.code === code) === true;
+    demand(await world.until(30_000, isTold), 'mistake-unnoticed', () => `no ${code}`);
+  };
+  // It begins at the address that `c` has later, and keeps the id of that.
+  const { port } = a;
+  restart(Object.assign(a, { port: c.port }));
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  await witness.rest();
+  restart(Object.assign(a, { port }));
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  await world.sleep(3000);
+  restart(a, b);
+  await demandTrouble('worker', 'absent-peer');
+  await witness.demandWrites(5, PROGRESS);
+  restart(a);
+  restart(b, a);
+  await demandTrouble('scribe', 'unlisted-member');
+
+  cluster.kill(b);
+  restart(a);
+  await world.until(10_000, () => cluster.serversOf(a) !== undefined);
+  let hasReturned = false;
+  world.spawn(async () => {
+    await a.process!.load('embed/own-code.js').ownCodeRuns(cluster.serversOf(a));
+    hasReturned = true;
+  });
+  demand(await world.until(5000, () => hasReturned), PROGRESS, () => 'its start waits for a deploy without a quorum');
+
+  for (const node of [a, b, c]) restart(node, a, b, c);
+  const waits = () => cluster.serversOf(c)?.whyNotReady()?.includes('belongs to the peer') === true;
+  demand(await world.until(30_000, waits), 'mistake-unnoticed', () => `${cluster.serversOf(c)?.whyNotReady()}`);
+  cluster.kill(c);
+  await witness.demandWrites(5, PROGRESS);
+  await witness.judge();
+}

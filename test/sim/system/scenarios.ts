@@ -13,7 +13,7 @@ import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
-import { grownNode, wipedNode } from './node-scenarios.ts';
+import { grownNode, mislistedNode, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -553,5 +553,6 @@ export const SCENARIOS = {
   survivorBehind,
   wipedNode,
   grownNode,
+  mislistedNode,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -3,6 +3,7 @@
  * were started with. It must never order code that has not taken over a copy of the state, unless an operator does.
  */
 
+import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
@@ -277,6 +278,7 @@ export class Deploys {
       const pauseMillis = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
       this.#refusal = { message, pauseMillis, at: systemClock.now() };
     }
+    announceChange();
   }
 
   async #allWant({ hash }: MachineCode): Promise<boolean> {

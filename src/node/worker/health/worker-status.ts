@@ -89,6 +89,8 @@ export function summaryOf(sources: TroubleSources, current: Incarnation | null) 
   const driver = current?.driver?.isStopped === false ? current.driver : null;
   return {
     clusterView: driver?.clusterView,
+    /** Whether it has applied all that earlier leaders have committed. */
+    isCurrent: driver !== null && driver.appliedTerm === driver.core.term,
     configuration: driver?.core.configuration.configuration,
     troubles: allTroubles(sources, servicesStatus(current?.jobs?.services.statuses() ?? [])),
   };

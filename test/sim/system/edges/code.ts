@@ -38,6 +38,7 @@ const CALLED = {
   'ops/operator/archive/open.js': () => import('../../../../src/ops/operator/archive/open.ts'),
   'ops/operator/offline/unsafe-recovery.js': () => import('../../../../src/ops/operator/offline/unsafe-recovery.ts'),
   'embed/servers.js': () => import('../../../../src/embed/servers.ts'),
+  'embed/own-code.js': () => import('../../../../src/embed/own-code.ts'),
   'node/scribe/node.js': () => import('../../../../src/node/scribe/node.ts'),
   'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
 };

@@ -93,7 +93,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       timingSafeEqual: crypto.timingSafeEqual,
       randomBytes,
     }),
-    'node:diagnostics_channel': () => ({ channel: () => ({ publish() {} }) }),
+    'node:diagnostics_channel': () => ({ channel: () => ({ publish() {}, subscribe() {}, unsubscribe() {} }) }),
     'node:fs': () => world.files.syncCalls(owner),
     'node:fs/promises': () => world.files.asyncCalls(owner),
     'node:net': () => ({ isIP: real('node:net').isIP, isIPv4: real('node:net').isIPv4 }),
