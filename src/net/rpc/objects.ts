@@ -147,10 +147,12 @@ export async function listObjects(
   holders: readonly BlobHolder[],
   enough = majority(holders.length),
 ): Promise<Listings> {
-  const gathered = await askQuorum(holders, enough, async (holder) => {
+  const list = async (holder: BlobHolder) => {
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
-  });
+  };
+  // Scribes that have moved are asked at their old addresses too, so half is all that can answer.
+  const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }
 

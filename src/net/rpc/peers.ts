@@ -406,11 +406,15 @@ export interface Gathered<T> {
  */
 const stragglers = new Map<string, number>();
 
-/** Does `act` for each scribe at once. Resolves when all have ended, or shortly after `enough` of them have succeeded. */
+/**
+ * Does `act` for each scribe at once. Resolves when all have ended, or shortly after `enough` of them have succeeded, or not
+ * even `useful` can.
+ */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
   enough: number,
   act: (scribe: Scribe) => Promise<T>,
+  useful = enough,
 ): Promise<Gathered<T>> {
   return new Promise((resolve) => {
     const answers: T[] = [];
@@ -430,7 +434,7 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
     };
     const check = (): void => {
       if (awaited.size === 0) end();
-      else if (answers.length >= enough || scribes.length - failed.length < enough) {
+      else if (answers.length >= enough || scribes.length - failed.length < useful) {
         cancelGrace ??= setStallAwareTimeout(systemClock, GRACE_MILLIS, missed);
         // Without enough answers, callers make do with what they get, so each one counts.
         if (answers.length >= enough && [...awaited].every(({ address }) => stragglers.has(address)))

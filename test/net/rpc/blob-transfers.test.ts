@@ -1,6 +1,7 @@
 /** Writing and reading an object while some of the scribes are stalled, full, lying or refusing. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { pause } from '../../../src/base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import type { ScribeMember } from '../../../src/core/types.ts';
 import { writeBlob } from '../../../src/net/rpc/blobs.ts';
@@ -132,4 +133,9 @@ test('an empty list of a minority does not mean that there is nothing', async ()
   checkAbsence(await listObjects([scribe(), scribe(), scribe(refusing('UNREACHABLE'))]));
   const listings = await listObjects([scribe(), scribe(refusing('FORBIDDEN')), scribe(refusing('UNREACHABLE'))]);
   assert.throws(() => checkAbsence(listings), { code: 'FORBIDDEN' });
+});
+
+test('a slow scribe is waited for, although its former address refuses at once', async () => {
+  const slow = scribe((call) => pause(400).then(() => healthy(call)));
+  checkAbsence(await listObjects([scribe(refusing('UNREACHABLE')), slow]));
 });

@@ -205,7 +205,7 @@ export async function mislistedNode(world: World): Promise<void> {
   await world.until(10_000, () => cluster.serversOf(a) !== undefined);
   let hasReturned = false;
   world.spawn(async () => {
-    await a.process!.load('embed/own-code.js').ownCodeRuns(cluster.serversOf(a));
+    await a.process!.load('embed/own-code.js').ownCodeRuns(cluster.serversOf(a)!);
     hasReturned = true;
   });
   demand(await world.until(5000, () => hasReturned), PROGRESS, () => 'its start waits for a deploy without a quorum');
