@@ -31,7 +31,7 @@ import type { JournalIdentity } from '../storage/journal-types.ts';
 
 const WORKER_PORT = 7120;
 const CHECK_MILLIS = 5000;
-const LOOK_MILLIS = { min: 10, max: 250 };
+const POLL_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was first started without an address. */
 const FIRST = 'first';
 
@@ -185,10 +185,10 @@ export class Servers {
    * that a copy has caught up, since that would burden each append, so it also looks in between, ever more rarely.
    */
   async until(holds: () => boolean): Promise<boolean> {
-    let millis = LOOK_MILLIS.min;
+    let millis = POLL_MILLIS.min;
     while (!this.#hasFailed && this.#stopping === null) {
       if (holds()) return true;
-      millis = (await nextChange(millis)) ? LOOK_MILLIS.min : Math.min(LOOK_MILLIS.max, 2 * millis);
+      millis = (await nextChange(millis)) ? POLL_MILLIS.min : Math.min(POLL_MILLIS.max, 2 * millis);
     }
     return false;
   }
