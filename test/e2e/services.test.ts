@@ -160,8 +160,8 @@ describe('the packed package', () => {
   });
 
   test("runs the example's service, which repeats a delivery that fails, also after a crash", async (context) => {
-    const { folder, dist, rig, runWorker } = await install(context, tarball);
-    cpSync(join(dist, 'examples', 'reminders'), folder, { recursive: true });
+    const { folder, rig, runWorker } = await install(context, tarball);
+    cpSync(join(ROOT, 'dist', 'examples', 'reminders'), folder, { recursive: true });
     const received = new Set<string>();
     let isDown = true;
     const receiver = createServer(async (request, response) => {

@@ -451,11 +451,7 @@ export class ScribeNode {
     };
   }
 
-  /**
-   * What `scriptorium status --json` shows of this scribe.
-   * @example const { durableIndex, freeBytes } = scribe.status();
-   * @throws Never.
-   */
+  /** What `scriptorium status --json` shows of this scribe. */
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
@@ -504,7 +500,6 @@ export class ScribeNode {
 
   /**
    * Closes the links, writes out what is pending and unlocks the directory. Calling it again is harmless.
-   * @example await scribe.stop();
    * @throws JOURNAL_FAILED if a write has failed.
    */
   async stop(): Promise<void> {

@@ -14,6 +14,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport uwsUnavailableReason',
   LogFigures: 'bytes name records recordsPerSecond',
   LogsStatus: 'busiest bytes count groups largest storage',
+  NodeStatus: 'scribe worker',
   ObjectsStatus: 'bytes held repaired',
   PacksStatus: 'bytes excessBytes held repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
@@ -40,6 +41,7 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'LinksStatus.olderWorkers': 'mixed-protocols',
   'LinksStatus.violations': 'faulty-peer',
   'LinksStatus.wanted': 'cut-link',
+  'NodeStatus.notReady': 'silent-server',
   'ObjectsStatus.lastError': 'failing-repair',
   'PacksStatus.lastError': 'failing-repair',
   'ScribeStatus.notReady': 'lagging-scribe',

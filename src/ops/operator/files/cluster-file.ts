@@ -98,7 +98,6 @@ const NEW_SCRIBES = rule(
 
 /**
  * Makes the ids of a new cluster of 1 to 15 scribes. Without `quorums`, every quorum is a majority. Writes nothing.
- * @example const file = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
  * @throws BAD_OPTION.
  */
 export function createCluster(
@@ -144,7 +143,6 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 
 /**
  * Writes a new cluster file. An existing file is never replaced, because its cluster would be lost.
- * @example await writeClusterFile('./data/cluster.json', cluster);
  * @throws NOT_EMPTY if the file exists; BAD_OPTION, READ_ONLY, NO_SPACE, IO_ERROR.
  */
 export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {
