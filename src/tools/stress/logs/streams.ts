@@ -192,7 +192,7 @@ class StreamsWorkload implements Workload {
   #produce({ judge, restMillis }: Stream, handle: DurableStream, number: number): void {
     const clients = this.#clients;
     const random = this.#context.random.fork();
-    let refusal: Error | undefined;
+    let refusal: string | undefined;
     const producer = new IdempotentProducer(handle, `producer-${number}`, {
       maxBatchBytes: BATCH_BYTES,
       signal: clients.signal,
@@ -202,17 +202,18 @@ class StreamsWorkload implements Workload {
       }),
       // `flush` resolves also after a failure.
       onError: (error) => {
-        refusal ??= error;
+        refusal ??= 'details' in error ? `${error.message}: ${error.details}` : error.message;
       },
     });
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // The protocol refuses for good a request that overtakes the first one of its epoch, so that one goes alone.
-      for (let left = producer.nextSeq === 0 ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
+      // The protocol demands 400 for a request that overtakes the first one of a later epoch, so that one goes alone.
+      const beginsEpoch = producer.epoch > 0 && producer.nextSeq === 0;
+      for (let left = beginsEpoch ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(judge.next(number)));
       await producer.flush();
-      if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal.message}`);
+      if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal}`);
       judge.acknowledge(number);
       clients.answered('write', startMillis);
       if (random.chance(0.01)) await producer.restart();
