@@ -27,11 +27,11 @@ export function applicationClient(addresses: readonly string[], answered: () => 
   let turn = 0;
   let isClosed = false;
 
-  async function attempt(method: Method, input: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
-    const url = `http://${addresses[turn++ % addresses.length]}/call/${method}`;
+  async function attempt(method: Method, call: Buffer, deadlineMillis: number, signal?: AbortSignal): Promise<unknown> {
+    const url = `http://${addresses[turn++ % addresses.length]}/${method}/${deadlineMillis}`;
     const sent = request(url, { agent, method: 'POST', signal }).on('error', () => {});
-    const late = setTimeout(() => sent.destroy(), options.deadlineMillis! + GRACE_MILLIS);
-    const { value, results, error }: Outcome = await once(sent.end(serialize([input, options])), 'response')
+    const late = setTimeout(() => sent.destroy(), deadlineMillis + GRACE_MILLIS);
+    const { value, results, error }: Outcome = await once(sent.end(call), 'response')
       .then(async ([response]) => deserialize(await buffer(response)))
       .finally(() => clearTimeout(late))
       .catch((cause: NodeJS.ErrnoException) => {
@@ -50,13 +50,14 @@ export function applicationClient(addresses: readonly string[], answered: () => 
 
   const caller =
     (method: Method) =>
-    async (input: unknown, options: CallOptions = {}): Promise<never> => {
+    async (input: unknown, { signal, ...options }: CallOptions = {}): Promise<never> => {
+      const call = serialize([input, options]); // at once: the caller may use the memory of a body again
       const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
       for (; !isClosed; await pause(RETRY_MILLIS)) {
         const deadlineMillis = Math.ceil(end - performance.now());
         if (deadlineMillis < 1) throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'no application takes the call');
         try {
-          return (await attempt(method, input, { ...options, deadlineMillis })) as never;
+          return (await attempt(method, call, deadlineMillis, signal)) as never;
         } catch (cause) {
           if (!isScriptoriumError(cause) || !GONE.includes(cause.code)) throw cause;
           // Callers take CLOSED for the end of their own client.

@@ -20,6 +20,8 @@ interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk'
 }
 
 const NODES = 3;
+/** A blank node copies the log and the packs while clients write more, so late in a run it takes minutes. */
+const JOIN_MILLIS = 600_000;
 const program = join(import.meta.dirname, 'node-main.js');
 
 export class NodeCluster extends Cluster {
@@ -82,13 +84,14 @@ export class NodeCluster extends Cluster {
     await this.process(id).killHard();
     rmSync(join(this.directory, id), { recursive: true });
     await this.startScribe(id);
-    await until(`${id} to take the place of its former self`, async () => {
+    const votes = async (): Promise<true | undefined> => {
       const status = await this.scribeStatus(id);
       if (status === undefined) return undefined;
       const { configuration, storageUuid, commitIndex } = status;
       const isSettled = isStable(configuration) && commitIndex >= configuration.index;
       return (isSettled && isVoter(configuration, storageUuid)) || undefined;
-    });
+    };
+    await until(`${id} to take the place of its former self`, votes, JOIN_MILLIS);
   }
 
   #start(id: string): Promise<void> {

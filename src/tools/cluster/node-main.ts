@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { deserialize, serialize } from 'node:v8';
 import { packError } from '../../embed/channel/errors.ts';
-import { startNode } from '../../index.ts';
+import { type CallOptions, startNode } from '../../index.ts';
 import { listen } from '../../net/listen.ts';
 import type { Method, Outcome } from './application-client.ts';
 import { until } from './until.ts';
@@ -22,9 +22,9 @@ const node = await startNode({
 });
 process.once('SIGTERM', () => node.stop().then(() => process.exit(0)));
 
-async function call(method: Method, request: IncomingMessage, signal: AbortSignal): Promise<Outcome> {
+async function call(method: Method, request: IncomingMessage, limits: CallOptions): Promise<Outcome> {
   const [input, options] = deserialize(await buffer(request));
-  const value = await node[method](input, { ...options, signal });
+  const value = await node[method](input, { ...options, ...limits });
   if (!('results' in value)) return { value };
   return { value, results: value.results.map((it) => (it instanceof Error ? packError(it) : it)) };
 }
@@ -33,7 +33,8 @@ async function answer(request: IncomingMessage, signal: AbortSignal): Promise<st
   const [, what, detail] = request.url!.split('/');
   if (what === 'scribe' || what === 'worker') return JSON.stringify((await node.status())[what]);
   if (what === 'block') return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(detail));
-  return serialize(await call(detail as Method, request, signal).catch((error) => ({ error: packError(error) })));
+  const outcome = call(what as Method, request, { deadlineMillis: Number(detail), signal });
+  return serialize(await outcome.catch((error) => ({ error: packError(error) })));
 }
 
 const streams = node.streams({ read: () => true, write: () => true });
