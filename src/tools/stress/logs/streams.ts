@@ -205,18 +205,19 @@ class StreamsWorkload implements Workload {
         refusal ??= 'details' in error ? `${error.message}: ${error.details}` : error.message;
       },
     });
+    let hasRestarted = false;
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
       // The protocol demands 400 for a request that overtakes the first one of a later epoch, so that one goes alone.
-      const beginsEpoch = producer.epoch > 0 && producer.nextSeq === 0;
-      for (let left = beginsEpoch ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
+      for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(judge.next(number)));
       await producer.flush();
       if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal}`);
       judge.acknowledge(number);
       clients.answered('write', startMillis);
-      if (random.chance(0.01)) await producer.restart();
+      hasRestarted = random.chance(0.01);
+      if (hasRestarted) await producer.restart();
       await pause(random.integer(0, 2 * restMillis));
       if (this.#isProducing) return;
       this.#producers -= 1;
