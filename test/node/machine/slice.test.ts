@@ -10,6 +10,7 @@ import { writeTree } from '../../harness/temporary.ts';
 
 const directory = writeTree({
   'settings.mjs': `export const LIMIT = 5, KEY = process.env.SERVER, rates = {}; console.log('SERVER');`,
+  'settings.json': '{ "limits": { "n": 3, "key": "SERVER" }, "password": "SERVER" }',
   'limits.cjs': 'let limit = 1; exports.raise = () => limit++; exports.read = () => limit;',
   'rates.mjs': `import { rates } from './settings.mjs'; rates.a = 2;`,
 });
@@ -28,6 +29,11 @@ async function sliced(source: string, minify = false): Promise<string> {
   const before = readFileSync(path, 'utf8').split('Array.of(')[0]!.split('\n');
   const { text } = await moduleOfCall(esbuild, [{ path, line: before.length, column: before.at(-1)!.length + 7 }]);
   return text.replace(/\/\/# source.*/, '');
+}
+
+async function resultOf(text: string): Promise<unknown> {
+  const file = `slice-${++count}.mjs`;
+  return (await import(join(writeTree({ [file]: text }, directory), file))).default[0]();
 }
 
 const KEPT: Record<string, readonly [string, unknown]> = {
@@ -77,6 +83,26 @@ const KEPT: Record<string, readonly [string, unknown]> = {
   ],
   'the settings of a CommonJS file': [`import { raise, read } from './limits.cjs'; raise(); Array.of(() => read())`, 2],
   'no function that nobody calls': [`let f; const t = []; f = () => t.push('SERVER'); Array.of(() => t)`, []],
+  'only the settings that it reads': [
+    `const key = 'SERVER', c = Object.freeze({ key, port: Number(process.env.SERVER), in: { n: 3, key }, list: [] });
+    go(c, () => c.list.push('SERVER')); Array.of(() => c.in.n)`,
+    3,
+  ],
+  'only the names that it uses of a JSON file': [
+    `import c from './settings.json'; const { key, n } = c.limits; go(c, key); Array.of(() => n)`,
+    3,
+  ],
+  'no setting that is added for the server': [`const c = { n: 1 }; c.key = 'SERVER'; c.n++; Array.of(() => c.n)`, 2],
+  'all that a method, an accessor or a computed key can reach': [
+    `const a = { n: 1, f() { return this.n } }, b = { n: 2, get m() { return this.n } }, c = { in: { n: 3 } };
+    Array.of((k = 'n') => [a.f(), b.m, c.in[k]])`,
+    [1, 2, 3],
+  ],
+  'the effect of a property that it does not read': [`let n = 0; const c = { a: ++n, b: ++n }; Array.of(() => c.b)`, 2],
+  'no change of a copy': [
+    `const t = [2, 1], copy = (l) => l.slice(); go('SERVER', () => { [...t].sort(); copy(t).pop() }); Array.of(() => t)`,
+    [2, 1],
+  ],
   CommonJS: [
     `const { serve } = require('SERVER'); exports.a = 3; exports.b = 'SERVER'; serve(Array.of(() => exports.a))`,
     3,
@@ -88,11 +114,35 @@ for (const [name, [source, expected]] of Object.entries(KEPT))
     for (const minify of [false, true]) {
       const text = await sliced(source, minify);
       assert.doesNotMatch(text, /SERVER/);
-      const file = `slice-${++count}.mjs`;
-      const { default: made } = await import(join(writeTree({ [file]: text }, directory), file));
-      assert.deepEqual(made[0](), expected, text);
+      assert.deepEqual(await resultOf(text), expected, text);
     }
   });
+
+/** Each adds 1 to `t[0].n`. */
+const DETOURS = [
+  'for (const one of [...t]) one.n++',
+  'for (const one of t.filter(Boolean)) one.n++',
+  'Array.from(t)[0].n++',
+  'const byKey = new Map(t.map((one) => [1, one])); byKey.get(1).n++',
+  'const all = []; all.push(t); all[0][0].n++',
+  'const [...rest] = t; rest[0].n++',
+  'const bump = (...all) => { all[0].n++ }; bump.call(null, ...t)',
+  'const find = (list) => list.find(Boolean); find(t).n++',
+  'function first() { const [one] = t; return one } first().n++',
+  'const shelf = { t, up() { this.t[0].n++ } }; shelf.up()',
+  'class Base { up(list) { list[0].n++ } } class Heir extends Base {} new Heir().up(t)',
+  'class Holder { constructor(list) { this.list = list } } new Holder(t).list[0].n++',
+  'class Field { list = t; get() { return this.list } } new Field().get()[0].n++',
+  'const lend = (use) => use(t); lend((list) => list[0].n++)',
+  '[1].reduce((list) => list[0].n++, t)',
+  'Object.assign({}, { t }).t[0].n++',
+  'Array.prototype.unshift.apply(t, [{ n: t[0].n + 1 }])',
+];
+
+test('a slice has the changes that are made through copies, collections, methods and results', async () => {
+  const text = await sliced(`const t = [{ n: 0 }]; ${DETOURS.join(';\n')}; Array.of(() => t[0].n)`);
+  assert.equal(await resultOf(text), DETOURS.length, text);
+});
 
 const CHANGED = /uses `t`, which the application changes \(app.mts:1:\d+\)/;
 const REFUSED: readonly (readonly [string, RegExp])[] = [
@@ -127,6 +177,15 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
   [`const t = {}, get = () => t; go(() => { get().n = 1 }); Array.of(t)`, CHANGED],
   [`const t = {}; go((u) => Object.assign(t, u)); Array.of(t)`, CHANGED],
   [`const t = {}; class A { constructor(u) { this.u = u } put() { this.u.n = 1 } } go(new A(t)); Array.of(t)`, CHANGED],
+  [`const t = Date.now(); Array.of(() => t)`, /time or chance/],
+  [`import { randomUUID } from 'node:crypto'; const t = randomUUID(); Array.of(() => t)`, /time or chance/],
+  [`import { merge } from 'tools'; const t = {}; go((u) => merge(t, u)); Array.of(t)`, CHANGED],
+  [`const t = new Date(0); go(() => t.setTime(5)); Array.of(t)`, CHANGED],
+  [
+    `class A { a() { return this.b() } b() { return ++this.n } } const t = new A(); go(() => t.a()); Array.of(t)`,
+    CHANGED,
+  ],
+  [`const make = (l) => ({ l, put: (n) => l.push(n) }), t = make([]); go(() => t.put(1)); Array.of(t)`, CHANGED],
   [`const t = []; Array.of(() => t.push(1)); go(() => t.length)`, /changes `t` .* the application/],
 ];
 

@@ -12,13 +12,15 @@ export function print(steps: Steps, slice: Slice): string {
   const others = [...slice.kept].filter((step) => step !== steps.result);
   others.sort((one, other) => one.depth - other.depth || startOf(one.node) - startOf(other.node));
   const kept = [...others, steps.result];
-  const names = namesIn(steps, kept, slice.bindings);
+  const names = namesIn(steps, kept, slice);
   const substituted = [...slice.bindings].filter((binding) => steps.substitutes.has(binding));
   const lines = substituted.map((binding) => `var ${names.get(binding)} = ${steps.substitutes.get(binding)};`);
   const originals: (Original | undefined)[] = lines.map(() => undefined);
   for (const step of kept) {
     const { line, column } = step.node.loc!.start;
-    for (const [offset, text] of statementOf(steps, step, names).split('\n').entries()) {
+    for (const [offset, text] of statementOf(steps, step, (node) => edited(steps, slice, node, names))
+      .split('\n')
+      .entries()) {
       lines.push(text);
       const first = offset === 0 ? column : text.search(/\S|$/);
       originals.push(steps.syntax.flat.originalOf({ line: line + offset, column: first }));
@@ -29,10 +31,10 @@ export function print(steps: Steps, slice: Slice): string {
 }
 
 /** esbuild has numbered the names that clash, also with the rest of the application. This numbers them anew, without that. */
-function namesIn(steps: Steps, kept: readonly Step[], shared: ReadonlySet<Binding>): Names {
+function namesIn(steps: Steps, kept: readonly Step[], { bindings: shared, properties }: Slice): Names {
   const { syntax } = steps;
   const all = new Set<Binding | undefined>();
-  for (const { node } of kept) walk(node, (one) => all.add(syntax.bindingAt(one)));
+  for (const { node } of kept) walk(node, (one) => all.add(syntax.bindingAt(one)), properties.isOmitted);
   const rankOf = (one: Binding): number =>
     one.scope === null ? 0 : shared.has(one) ? 1 : 1 + chainOf(one.scope).length;
   const bindings = [...all].filter((one) => one !== undefined).sort((one, other) => rankOf(one) - rankOf(other));
@@ -53,36 +55,42 @@ function namesIn(steps: Steps, kept: readonly Step[], shared: ReadonlySet<Bindin
 
 const chainOf = (scope: Scope | null): (Scope | null)[] => (scope === null ? [null] : [scope, ...chainOf(scope.upper)]);
 
-function statementOf(steps: Steps, step: Step, names: Names): string {
+function statementOf(steps: Steps, step: Step, textOf: (node: Node) => string): string {
   const { syntax } = steps;
   const { node } = step;
   const parent = syntax.parentOf(node);
   if (parent.type === 'ImportDeclaration') {
     const clause =
-      node.type === 'ImportSpecifier'
-        ? `{ ${syntax.textOf(node.imported)} as ${renamed(steps, node.local, names)} }`
-        : renamed(steps, node, names);
+      node.type === 'ImportSpecifier' ? `{ ${syntax.textOf(node.imported)} as ${textOf(node.local)} }` : textOf(node);
     return `import ${clause} from ${syntax.flat.text.slice(startOf(parent.source), endOf(parent))}`;
   }
-  const text = renamed(steps, node, names);
+  const text = textOf(node);
   if (step === steps.result) return `export default (${text});`;
   if (parent.type === 'VariableDeclaration') return `${parent.kind} ${text};`;
   return node.type.endsWith('Expression') ? `(${text});` : text;
 }
 
-function renamed({ syntax }: Steps, root: Node, names: Names): string {
-  const edits: [Node, string][] = [];
-  walk(root, (node, parent) => {
+/** With the new names, and without the omitted properties. Lines keep their numbers. */
+function edited({ syntax }: Steps, { properties }: Slice, root: Node, names: Names): string {
+  const edits: [start: number, end: number, text: string][] = [];
+  const visit = (node: Node, parent: Node): void => {
+    const members: readonly Node[] = 'properties' in node ? node.properties : [];
+    for (const [at, one] of members.entries()) {
+      if (!properties.isOmitted(one)) continue;
+      const end = at + 1 < members.length ? startOf(members[at + 1]!) : endOf(node) - 1;
+      edits.push([startOf(one), end, syntax.flat.text.slice(startOf(one), end).replace(/[^\n]/g, '')]);
+    }
     const binding = syntax.bindingAt(node);
     if (node.type !== 'Identifier' || binding === undefined || names.get(binding) === node.name) return;
     const owner = parent.type === 'AssignmentPattern' && parent.left === node ? syntax.parentOf(parent) : parent;
     const key = owner.type === 'Property' && owner.shorthand ? `${keyOf(owner)}: ` : '';
-    edits.push([node, key + names.get(binding)]);
-  });
+    edits.push([startOf(node), endOf(node), key + names.get(binding)]);
+  };
+  walk(root, visit, properties.isOmitted);
   let [text, at] = ['', startOf(root)];
-  for (const [node, name] of edits.sort(([one], [other]) => startOf(one) - startOf(other))) {
-    text += syntax.flat.text.slice(at, startOf(node)) + name;
-    at = endOf(node);
+  for (const [start, end, put] of edits.sort(([one], [other]) => one - other)) {
+    text += syntax.flat.text.slice(at, start) + put;
+    at = end;
   }
   return text + syntax.flat.text.slice(at, endOf(root));
 }

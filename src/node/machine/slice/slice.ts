@@ -5,12 +5,16 @@
 import { isBuiltin } from 'node:module';
 import { isOwnPackage } from '../code.ts';
 import { Changes, isLibrary } from './changes.ts';
+import { Properties } from './properties.ts';
 import type { Step, Steps } from './steps.ts';
 import { type Binding, isFunction, keyOf, type Node, type Syntax, walk } from './syntax.ts';
 
 const HOST_GLOBALS = /^(process|fetch|WebSocket|eval|__dirname|__filename)$/;
 /** Refused only in what runs as the module loads. */
 const EFFECT_GLOBALS = /^(console|setTimeout|setInterval|setImmediate)$/;
+/** While a state machine loads, these give the same on every worker, and so not what they gave to the application. */
+const CHANCE = /^(new Date\(\)$|(Date\.now|performance\.now|Math\.random)\()/;
+const DRAWING = /^(random(UUID|Bytes|Int|FillSync)|getRandomValues)$/;
 /** Any other call of a package for its effect may start a server as well as change a setting. */
 const CONFIGURING = /^(enable|set([A-Z]|$)|config|extend|locale)/;
 const PURE_MODULES =
@@ -26,6 +30,7 @@ export class Slice {
   readonly kept = new Set<Step>();
   /** Those that a kept step shares with others. */
   readonly bindings = new Set<Binding>();
+  readonly properties: Properties;
   readonly #steps: Steps;
   readonly #syntax: Syntax;
   readonly #changes: Changes;
@@ -36,6 +41,7 @@ export class Slice {
     this.#steps = steps;
     this.#syntax = steps.syntax;
     this.#changes = new Changes(steps);
+    this.properties = new Properties(steps);
     this.#keep(steps.result, null);
     // A change that seems the application's may be within a step that is kept later, so only the last round refuses.
     for (let size = 0; size !== this.kept.size; ) {
@@ -47,17 +53,24 @@ export class Slice {
 
   /** `change`: why a step is kept that the call does not name. */
   #keep(first: Step, change: string | null): void {
-    const pending = new Set([first]);
-    for (const step of pending) {
-      if (this.kept.has(step)) continue;
+    const pending: Node[] = [];
+    const add = (step: Step): void => {
+      if (!this.kept.has(step)) pending.push(step.node);
       this.kept.add(step);
-      walk(step.node, (node) => {
+    };
+    add(first);
+    for (const root of pending) {
+      const step = this.#steps.stepAt(root);
+      const visit = (node: Node): void => {
         const outside = this.#outsideAt(node, step) ?? this.#addPackageAt(node, change === null);
         if (outside !== null)
           throw new Unsliceable(`${change === null ? 'depends on' : `${change} with`} ${outside} (${this.#at(node)})`);
         const binding = this.#syntax.bindingAt(node);
-        if (binding !== undefined) for (const one of this.#need(binding, step, node)) pending.add(one);
-      });
+        if (binding === undefined) return;
+        for (const one of this.#need(binding, step, node)) add(one);
+        if (this.bindings.has(binding)) for (const one of this.properties.read(binding, node)) pending.push(one);
+      };
+      walk(root, visit, this.properties.isOmitted);
     }
   }
 
@@ -88,6 +101,8 @@ export class Slice {
     if (node.type === 'MetaProperty' && node.meta.name === 'import') return '`import.meta`';
     if (node.type === 'AwaitExpression' && node.argument.type !== 'ImportExpression' && isEager())
       return 'what the application awaits';
+    if ('callee' in node && (CHANCE.test(syntax.textOf(node)) || DRAWING.test(syntax.calledName(node))) && isEager())
+      return 'the time or chance of its start';
     if (node.type === 'ThisExpression') {
       const owner = [...syntax.around(node)].find(({ type }) => /^(Function|ClassBody|Program)/.test(type))!;
       return this.#steps.isShared(owner, step) ? '`this`' : null;
@@ -135,7 +150,7 @@ export class Slice {
     for (const binding of new Set([...this.bindings, ...siblings])) {
       if (steps.substitutes.has(binding) || (binding.scope === null && binding.name in globalThis)) continue;
       objection ??= this.#writesToApplication(binding);
-      for (const node of this.#causesOf(this.#changes.of(binding))) {
+      for (const node of this.#causesOf(this.#changesOf(binding))) {
         const step = steps.stepAt(node);
         const name = steps.sources.get(binding) ?? this.#syntax.nameOf(binding);
         const change = `uses \`${name}\`, which the application changes (${this.#at(node)})`;
@@ -147,13 +162,17 @@ export class Slice {
     return objection;
   }
 
+  #changesOf(binding: Binding): readonly Node[] {
+    return this.#changes.of(binding, (use) => !this.properties.isAside(binding, use));
+  }
+
   /** The application would wait in vain for what a handler writes to its own copy of a variable. */
   #writesToApplication(binding: Binding): string | null {
     const steps = this.#steps;
     if (steps.sources.has(binding)) return null;
     const isInCall = (node: Node): boolean =>
       steps.stepAt(node) === steps.result && this.#syntax.isDeferred(node, steps.result.node);
-    const change = this.#changes.of(binding).find(isInCall);
+    const change = this.#changesOf(binding).find(isInCall);
     const reader = change && binding.uses.find((node) => !this.kept.has(steps.stepAt(node)));
     if (!reader) return null;
     return `changes \`${this.#syntax.nameOf(binding)}\` (${this.#at(change)}), and the application (${this.#at(reader)}) would not see that`;

@@ -26,7 +26,7 @@ export interface Binding {
 }
 
 /** Methods that call their argument at once, with each item. */
-const ITERATING = /^(forEach|map|flatMap|filter|find|some|every|reduce)$/;
+const ITERATING = /^(forEach|map|flatMap|filter|find|findLast|findIndex|some|every|reduce)$/;
 
 export const startOf = (node: Node): number => node.range![0];
 export const endOf = (node: Node): number => node.range![1];
@@ -49,12 +49,18 @@ export function rootOf(node: Node): Node {
   return node.type === 'MemberExpression' ? rootOf(node.object) : node;
 }
 
-/** Calls `visit` for `node` and all within it, parents first. */
-export function walk(node: Node, visit: (node: Node, parent: Node) => void, parent = node): void {
+/** Calls `visit` for `node` and all within it, parents first, except for the trees that it `skips`. */
+export function walk(
+  node: Node,
+  visit: (node: Node, parent: Node) => void,
+  skips?: (node: Node) => boolean,
+  parent = node,
+): void {
+  if (skips?.(node)) return;
   visit(node, parent);
   for (const value of Object.values(node)) {
-    if (typeof value?.type === 'string') walk(value, visit, node);
-    else if (Array.isArray(value)) for (const item of value) if (item?.type) walk(item, visit, node);
+    if (typeof value?.type === 'string') walk(value, visit, skips, node);
+    else if (Array.isArray(value)) for (const item of value) if (item?.type) walk(item, visit, skips, node);
   }
 }
 
