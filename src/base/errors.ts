@@ -278,6 +278,16 @@ export class ScriptoriumError extends Error {
     if (options?.issues !== undefined) this.issues = options.issues;
   }
 }
+// An application's bundle has its own copy of the class, and its node throws that of the installed package.
+const BRAND = Symbol.for('scriptorium.ScriptoriumError');
+Object.defineProperty(ScriptoriumError.prototype, BRAND, { value: true });
+Object.defineProperty(ScriptoriumError, Symbol.hasInstance, {
+  value(this: typeof ScriptoriumError, value: object) {
+    return this === ScriptoriumError
+      ? BRAND in Object(value)
+      : Object.prototype.isPrototypeOf.call(this.prototype, value);
+  },
+});
 
 /**
  * Whether `value` is a ScriptoriumError. Recognizes it by `code`, even from another copy of this package.

@@ -12,9 +12,12 @@ interface Loop {
 
 export class Drain {
   readonly #caller: Caller;
+  readonly #report: (error: unknown) => void;
   readonly #loops = new Set<Loop>();
 
-  constructor(caller: Caller) {
+  /** `report` gets what a loop throws when it is told to end. */
+  constructor(caller: Caller, report: (error: unknown) => void) {
+    this.#report = report;
     this.#caller = caller;
   }
 
@@ -62,7 +65,9 @@ export class Drain {
   async #endLoops(): Promise<void> {
     const loops = [...this.#loops];
     this.#loops.clear();
-    for (const { end } of loops) end();
-    await Promise.all(loops.map(({ ended }) => ended));
+    const endOne = async ({ end, ended }: Loop): Promise<void> => {
+      await Promise.race([ended, Promise.resolve(end()).then(() => ended)]);
+    };
+    await Promise.all(loops.map((loop) => endOne(loop).catch(this.#report)));
   }
 }

@@ -1,4 +1,5 @@
 /** What `startNode` does. */
+import type { Logger } from '../base/log.ts';
 import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
 import { stderrLogger } from './channel/output.ts';
@@ -13,9 +14,16 @@ export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
   if (logger !== undefined) checkArgument('logger', logger, LOGGER);
   const source = machine === undefined ? null : await sourceOf(machine, settings.secret);
   checkServerRuntime();
-  const log = logger ?? stderrLogger(settings.address);
+  const log = detached(logger ?? stderrLogger(settings.address));
   const thread = new NodeThread(settings, source, log);
   const node = new EmbeddedNode(thread, log);
   await thread.started;
   return node;
+}
+
+/** What the application's logger throws is an uncaught exception, and interrupts nothing that the node does. */
+function detached(log: Logger): Logger {
+  const at = (level: keyof Logger) => (fields: object, message: string) =>
+    queueMicrotask(() => log[level](fields, message));
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }

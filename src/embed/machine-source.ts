@@ -9,17 +9,24 @@ export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
 
 /** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
 export async function sourceOf(machine: unknown, secret?: unknown): Promise<MachineSource> {
-  if (typeof machine === 'object' && machine !== null && 'module' in machine) {
-    const options = machine as MachineOptions;
-    // The copy of it in an application's bundle does not know where its module is.
-    const isLogs = options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version;
-    return { ...options, module: isLogs ? NAMED_LOGS.module : options.module };
-  }
+  const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
+  const options = (hasOptions ? machine : { module: machine }) as MachineOptions;
+  // The copy of it in an application's bundle does not know where its module is.
+  if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
+    return { ...options, module: NAMED_LOGS.module };
+  if (options.version !== undefined && options.module instanceof URL) return options;
   const { releaseOf } = await import('../apps/typed/release/release.ts');
-  const release = await releaseOf(machine);
-  const text = typeof secret === 'string' || secret instanceof Uint8Array ? Buffer.from(secret).toString().trim() : '';
-  // A shorter one is refused anyway, and may be any word.
-  if (text.length < 32 || !release.bundle.text.includes(text)) return release;
+  const release = await releaseOf(options.module);
+  if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text)))
+    return { ...release, ...options, module: release.module };
   const why = 'its code has the secret, and would be stored on the scribes and in archives';
   throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the objects that it uses`);
+}
+
+/** How a program may have written it. */
+function spellingsOf(secret: unknown): readonly string[] {
+  if (typeof secret !== 'string' && !(secret instanceof Uint8Array)) return [];
+  const texts = (['utf8', 'hex', 'base64'] as const).map((encoding) => Buffer.from(secret).toString(encoding).trim());
+  // A shorter one is refused anyway, and may be any word.
+  return texts.filter((text) => text.length >= 32);
 }

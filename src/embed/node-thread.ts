@@ -109,7 +109,7 @@ export class NodeThread {
     else if (message.kind === 'started') {
       this.address = message.address;
       this.#onStarted();
-    } else queueMicrotask(() => writeOutput(message, this.#unread, this.#log)); // the application's logger may throw
+    } else writeOutput(message, this.#unread, this.#log);
   };
 
   #ended(cause: unknown): void {

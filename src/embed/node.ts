@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
 import { onAbort } from '../base/abort.ts';
 import { systemClock } from '../base/clock.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
 import { shown, type Trouble } from '../base/troubles/troubles.ts';
@@ -78,6 +79,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   readonly #handlers: Handlers;
   readonly #tasks = new Set<LeaderTask>();
   #view = EMPTY_VIEW;
+  #whyStopped = 'the node was stopped';
   #stopping: Promise<void> | null = null;
 
   /** @internal */
@@ -85,7 +87,9 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     super();
     this.#thread = thread;
     this.#log = log;
-    this.#drain = new Drain(thread.caller);
+    this.#drain = new Drain(thread.caller, (error) =>
+      log.warn({ error: shown(error) }, 'a function of onStop has thrown'),
+    );
     this.#handlers = new Handlers(this, thread);
     const done = this.#drain.add(() => void this.#handlers.close().then(done));
     const client = machineClient<Of>(this);
@@ -151,7 +155,20 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
-    await this.#thread.request('ready', null, { ...options, deadlineMillis: options.deadlineMillis ?? READY_MILLIS });
+    const { signal, deadlineMillis = READY_MILLIS } = options;
+    // A stop does not wait for peers that may never come.
+    const own = new AbortController();
+    const abort = (): void => own.abort(signal?.reason);
+    const releases = [onAbort(signal, abort), this.onStop(abort)];
+    if (signal?.aborted === true) abort();
+    try {
+      await this.#thread.request('ready', null, { signal: own.signal, deadlineMillis });
+    } catch (error) {
+      const isStopped = own.signal.aborted && signal?.aborted !== true;
+      throw isStopped ? new ScriptoriumError('CLOSED', this.#whyStopped) : error;
+    } finally {
+      for (const release of releases) release();
+    }
   }
 
   /**
@@ -232,7 +249,12 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
    */
   async stop(options: StopOptions = NO_OPTIONS): Promise<void> {
     checkStopOptions(options);
-    this.#stopping ??= this.#stop(options.drainMillis ?? DRAIN_MILLIS);
+    // The application's functions that this calls at once may call `stop` again, and must find it under way.
+    let begin = (): void => {};
+    this.#stopping ??= new Promise((resolve) => {
+      begin = () => resolve(this.#stop(options.drainMillis ?? DRAIN_MILLIS));
+    });
+    begin();
     await this.#stopping;
   }
 
@@ -251,6 +273,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   #failed(error: Error): void {
     this.#log.error({ error: error.message }, 'the node has failed');
     if (this.#stopping !== null) return;
+    this.#whyStopped = `the node has failed: ${error.message}`;
     void this.stop({ drainMillis: 0 }).then(() => systemClock.soon(() => this.emit('error', error)));
   }
 

@@ -45,7 +45,7 @@ export const REQUESTS = {
   }),
 
   taskFailed: ({ servers }: RequestContext, cause: string) =>
-    servers.worker?.troubles.report(FAILING_LEADER_TASK, 'a task of whileLeader has thrown', {
+    servers.worker?.troubles.report(FAILING_LEADER_TASK, 'a task of whileLeader has failed', {
       cause,
       forMillis: 30_000,
     }),

@@ -9,10 +9,11 @@ import type { NodeSettings } from './servers.ts';
 /** Options of `startNode`. */
 export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
   /**
-   * What `defineMachine` has returned, the file URL of a state machine's module, or options such as `NAMED_LOGS`.
+   * What `defineMachine` has returned, the file URL of a state machine's module, or options such as `NAMED_LOGS`, whose
+   * `module` may be either of those.
    * @defaultValue none, for a node that is only a scribe
    */
-  readonly machine?: Of | URL | MachineOptions;
+  readonly machine?: Of | URL | (Omit<MachineOptions, 'module'> & { readonly module: Of | URL });
   /**
    * Is called in the application's thread. The node never waits for it.
    * @defaultValue warnings and errors go to standard error

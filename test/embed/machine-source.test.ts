@@ -5,6 +5,7 @@ import { SourceMap } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
 import { sourceOf } from '../../src/embed/machine-source.ts';
 import { bundleModule } from '../../src/hosting.ts';
 import { ROOT } from '../harness/root.ts';
@@ -32,7 +33,10 @@ test('a default export has the hash of its URL, and a named one only its own cod
   );
   const { hash } = await bundleModule(pathToFileURL(join(folder, 'two.mjs')));
   assert.equal((await sourceOf(machine)).bundle?.hash, hash);
-  const { text, map } = (await sourceOf(next)).bundle!;
+  const { name, bundle } = await sourceOf(next);
+  assert.equal(name, 'a.js', "the name of the application's file may change");
+  assert.equal((await sourceOf({ module: machine, name: 'b' })).name, 'b');
+  const { text, map } = bundle!;
   assert.doesNotMatch(text, /OLD/);
   const line = text.split('\n').findIndex((one) => one.includes('NEW'));
   const entry: { originalSource?: string; originalLine?: number } = new SourceMap(JSON.parse(map)).findEntry(line, 99);
@@ -42,9 +46,12 @@ test('a default export has the hash of its URL, and a named one only its own cod
   await assert.rejects(sourceOf(machine), /two\.mjs has changed since/);
 });
 
-test('a default export leaves its server behind', async () => {
+test('a default export leaves its server behind, which can be edited without a deploy', async () => {
   const source = `export default make(1);\nexport const serve = ({ startNode }) => startNode('SERVER');`;
-  assert.doesNotMatch((await sourceOf((await load('server.mjs', source)).default)).bundle!.text, /SERVER/);
+  const { text, hash } = (await sourceOf((await load('server.mjs', source)).default)).bundle!;
+  assert.doesNotMatch(text, /SERVER/);
+  const edited = await load('edited.mjs', `export const first = [];\n${source.replace('SERVER', 'EDITED')}`);
+  assert.equal((await sourceOf(edited.default)).bundle!.hash, hash);
 });
 
 test('what an importer changes is refused', async () => {
@@ -68,4 +75,11 @@ test('code that has the secret is refused', async () => {
     `const all = { n: 1, secret: '${secret}' };\nexport default make(all.n);`,
   );
   await assert.rejects(sourceOf(machine, Buffer.from(`${secret}\n`)), /its code has the secret/);
+  const module = pathToFileURL(join(folder, 'secret.mjs'));
+  await assert.rejects(sourceOf({ module }, Buffer.from(secret, 'hex')), /its code has the secret/);
+});
+
+test("a module must be a URL, and a bundle's copy of the named logs finds the installed one", async () => {
+  for (const module of ['machine.js', undefined]) await assert.rejects(sourceOf({ module }), { code: 'BAD_OPTION' });
+  assert.deepEqual((await sourceOf({ ...NAMED_LOGS, module: pathToFileURL('/bundle.js') })).module, NAMED_LOGS.module);
 });

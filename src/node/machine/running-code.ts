@@ -61,7 +61,7 @@ export class RunningCode {
     const message = `the log is for the state machine "${logged.file}", and this worker runs "${file}"`;
     throw new ScriptoriumError(
       'CODE_MISSING',
-      `${message}; give it the --machine or --engine with which the cluster began`,
+      `${message}; give it the --machine or --engine with which the cluster began, or that name as \`machine.name\``,
     );
   }
 }

@@ -31,6 +31,12 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
   }
 }
 Object.defineProperty(Refusal.prototype, BRAND, { value: true });
+// So `instanceof` in an application's bundle also knows the refusals of its node, which runs from the installed package.
+Object.defineProperty(Refusal, Symbol.hasInstance, {
+  value(this: typeof Refusal, value: object) {
+    return this === Refusal ? isRefusal(value) : Object.prototype.isPrototypeOf.call(this.prototype, value);
+  },
+});
 
 /**
  * Whether `error` is a refusal of the state machine, and has this `code` if one is given.

@@ -12,6 +12,8 @@ import { traitsOf } from './traits.ts';
 export interface Release {
   readonly module: URL;
   readonly bundle: Bundle;
+  /** In place of the name of `module`, if that is the application's file, which each build may call differently. */
+  readonly name?: string;
 }
 
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
@@ -87,7 +89,7 @@ async function extract({ definition }: Machine, stack: readonly Frame[]): Promis
   if ('code' in extracted) throw new ScriptoriumError(extracted.code, extracted.message, { outcome: 'not-executed' });
   const { href, bundle, traits } = extracted;
   const different = [...traitsOf(definition)].find(([name, value]) => traits.get(name) !== value);
-  if (different === undefined) return { module: new URL(href), bundle };
+  if (different === undefined) return { module: new URL(href), bundle, name: `${definition.name}.js` };
   const why = `apart from the rest of ${fileURLToPath(href)}, it differs in ${different[0]}`;
   refuse(`${why}; let it depend on constants only, or make it the default export of a file of its own`);
 }

@@ -1,0 +1,98 @@
+/** Stops and tasks of an embedded node, with the test in the place of the node's thread, which answers no call. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { MessageChannel } from 'node:worker_threads';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Caller } from '../../../src/embed/channel/caller.ts';
+import { EMPTY_VIEW } from '../../../src/embed/channel/view.ts';
+import { EmbeddedNode } from '../../../src/embed/node.ts';
+import { NodeThread } from '../../../src/embed/node-thread.ts';
+import { deferred } from './rig.ts';
+
+const PATIENT = { drainMillis: 20_000 };
+
+function open(context: TestContext) {
+  const caller = new Caller(new MessageChannel().port1);
+  context.after(() => caller.abandon());
+  const events: unknown[] = [];
+  const request: NodeThread['request'] = async (name, input, options) =>
+    name === 'taskFailed'
+      ? (events.push(input) as never)
+      : (NodeThread.prototype.request.call(thread, name, input, options) as never);
+  const thread = { caller, request, stop: async () => void events.push('stopped') } as unknown as NodeThread;
+  const node = new EmbeddedNode(thread, { ...silentLogger, warn: (_, message) => events.push(message) });
+  /** Tells of these leaders at once, as after a blocked event loop. */
+  const lead = async (...leaders: [term: number, isSelf: boolean][]): Promise<void> => {
+    for (const [term, isSelf] of leaders) {
+      thread.observer!.viewed({ ...EMPTY_VIEW, leader: { address: 'a:1', term, isSelf } });
+      await Promise.resolve();
+    }
+    await turns();
+  };
+  return { node, thread, events, lead };
+}
+
+/** More than a stop takes that waits for nothing. */
+async function turns(): Promise<void> {
+  for (let turn = 0; turn < 10; turn++) await setImmediate();
+}
+
+test('a stop waits for the task of the leader, even if functions of onStop throw or stop again', async (context) => {
+  const { node, events, lead } = open(context);
+  const finishing = deferred();
+  const done = node.onStop(() => {
+    void node.stop();
+    done();
+  });
+  node.onStop(() => assert.fail('no server'));
+  void node.whileLeader(() => finishing.promise.then(() => events.push('finished')));
+  await lead([1, true]);
+  const stopped = node.stop(PATIENT);
+  await turns();
+  finishing.resolve();
+  await Promise.all([stopped, node.stop()]);
+  assert.deepEqual(events, ['a function of onStop has thrown', 'finished', 'stopped']);
+});
+
+test('a stop is bounded', async (context) => {
+  const { node, events } = open(context);
+  node.onStop(() => {});
+  await node.stop({ drainMillis: 1 });
+  assert.deepEqual(events, ['the node stops before all calls, consumers and tasks have ended', 'stopped']);
+});
+
+test('a stop does not wait for `ready`', async (context) => {
+  const { node, events } = open(context);
+  await assert.rejects(node.ready({ signal: AbortSignal.abort() }), { code: 'DEADLINE_BEFORE_SEND' });
+  const refused = assert.rejects(node.ready(), { code: 'CLOSED', outcome: 'not-executed' });
+  await node.stop(PATIENT);
+  assert.deepEqual(events, ['stopped']);
+  await refused;
+});
+
+test('`ready` says why the node has failed', async (context) => {
+  const { node, thread } = open(context);
+  const ends = [assert.rejects(node.ready(), { code: 'CLOSED', message: /failed: no disk/ }), once(node, 'error')];
+  thread.observer!.failed(new Error('no disk'));
+  await Promise.all(ends);
+});
+
+test('a task runs for no term that is over, and never twice at a time; one that ignores its signal is a trouble', async (context) => {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const { node, events, lead } = open(context);
+  const hanging = deferred();
+  void node.whileLeader((_, term) => events.push(term) && hanging.promise);
+  await lead([1, true], [2, false]);
+  await lead([3, true]);
+  context.mock.timers.tick(10_000);
+  await lead([4, true]);
+  assert.deepEqual(events.splice(0), [3]);
+  context.mock.timers.tick(10_000);
+  assert.match(String(events.splice(0)), /goes on although its signal is aborted/);
+  hanging.resolve();
+  await turns();
+  context.mock.timers.tick(10_000);
+  assert.deepEqual(events, [4]);
+});
