@@ -19,6 +19,7 @@ import { Application } from '../harness/application.ts';
 import { ROOT } from '../harness/root.ts';
 import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { budget } from '../harness/tier.ts';
 
 const outputOf = (program: string, ...args: readonly string[]): string =>
   execFileSync(program, args, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
@@ -83,17 +84,14 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
     assert.ok(now > count && now <= count + 1 + copy.failures - before, `${now} after ${count}`);
     count = now;
   };
-  const restartEach = async (signal: NodeJS.Signals): Promise<void> => {
-    for (const [at, copy] of copies.entries()) {
-      await copy.end(signal);
-      await add(copies.at(at - 1)!);
-      await add(copy.start());
-    }
-  };
   for (const copy of copies) copy.start();
   for (const copy of copies) await add(copy);
-  await restartEach('SIGKILL');
-  await restartEach('SIGTERM');
+  // The counter handles no signal, so a rolling restart is a kill of each. That of the third ends this one.
+  for (const copy of budget([first, second], [...copies, first, second])) {
+    await copy.end(copy === first ? 'SIGTERM' : 'SIGKILL');
+    await add(copy === third ? first : third);
+    await add(copy.start());
+  }
 
   // The third misses a write. Of the two that have it, one loses its disk while the other is down.
   await third.end('SIGKILL');

@@ -12,29 +12,55 @@ import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 
-/** It answers with its label, the result of its very first call, a refusal, and the hash of the code that runs. */
-const sourceOf = ([http, own]: readonly number[], label: string, factor: number, schemas = 'valibot'): string => `
+/** It answers with its label, the result of its very first call, and the hash of the code that runs. */
+const watchedSource = ([http, own]: readonly number[], label: string, step: number): string => `
   import { createServer } from 'node:http';
   import { startNode } from 'scriptorium';
-  import { defineMachine, isRefusal, Refusal } from 'scriptorium/machine';
-  import * as z from '${schemas}';
+  import { defineMachine } from 'scriptorium/machine';
   console.log('${label} starts');
+  const machine = defineMachine({
+    name: 'counter',
+    state: () => ({ count: 0 }),
+    commands: (command) => ({ add: command((state) => (state.count += ${step})) }),
+  });
+  const node = await startNode({ directory: 'data', address: '127.0.0.1:${own}', machine });
+  const count = await node.commands.add(undefined, { deadlineMillis: 60_000 });
+  const { code } = (await node.status()).worker;
+  createServer((_, response) => response.end(['${label}', count, code].join(' '))).listen(${http});`;
+
+/** It prints what its copy of this package makes of the installed one's node, and exits in the middle of its writes. */
+const bundledSource = (schemas: string): string => `
+  import { ScriptoriumError, startNode } from 'scriptorium';
+  import { NAMED_LOGS, NamedLogs } from 'scriptorium/logs';
+  import { defineMachine, Refusal } from 'scriptorium/machine';
+  import * as z from '${schemas}';
+  console.log('starts', NAMED_LOGS.module.protocol);
+  const settings = { least: 0, directory: process.argv[2] };
   const machine = defineMachine({
     name: 'counter',
     state: () => ({ count: 0 }),
     commands: (command) => ({
       add: command(z.number(), (state, amount) => {
-        if (amount < 0) throw new Refusal('NEGATIVE');
-        return (state.count += ${factor} * amount);
+        if (amount < settings.least) throw new Refusal('NEGATIVE');
+        return (state.count += amount);
       }),
     }),
   });
-  startNode({ directory: 'data', address: '127.0.0.1:${own}', machine }).then(async (node) => {
-    const count = await node.commands.add(z.parse(z.literal(1), 1), { deadlineMillis: 60_000 });
-    const refused = await node.commands.add(-1).catch((error) => isRefusal(error) && error.code);
-    const { code } = (await node.status()).worker;
-    createServer((_, response) => response.end(['${label}', count, refused, code].join(' '))).listen(${http});
-  });`;
+  startNode({ directory: settings.directory, machine }).then(async (node) => {
+    const add = (amount, writer = 0) => node.commands.add(amount, { deadlineMillis: 60_000 + writer });
+    const get = (handler, path) => handler.fetch(new Request('http://app' + path)).then((answer) => answer.text());
+    console.log(
+      await add(z.parse(z.literal(1), 1)),
+      await add(-1).catch((error) => error instanceof Refusal && error.code),
+      await add('1').catch((error) => error instanceof ScriptoriumError && error.code),
+      await new NamedLogs(node, { deadlineMillis: 60_000 }).log('a').append(Buffer.from('news')),
+      await get(node.streams({ read: ['a'] }), '/v1/stream/a'),
+      /uPlot/.test(await get(node.admin({ allow: () => true }), '/')),
+      /^scriptorium_ready/m.test(await get(node.admin({ allow: () => true }), '/metrics')),
+    );
+    await Promise.race([1, 2, 3, 4, 5, 6, 7, 8].map(async (writer) => { while ((await add(1, writer)) < 100); }));
+    process.exit(7);
+  }, (error) => console.log(error.code, error.message));`;
 
 const LIBRARIES = ['node_modules/zod', 'node_modules/valibot'];
 
@@ -47,7 +73,7 @@ function project(source: string): string {
 }
 
 /** Leaves only the bundle and this package. */
-async function bundle(folder: string, format: 'cjs' | 'esm', minify = false, external: string[] = []): Promise<string> {
+async function bundle(folder: string, format: 'cjs' | 'esm', minify: boolean, external: string[]): Promise<string> {
   const outfile = join(folder, format === 'cjs' ? 'out/bundle.cjs' : 'out/bundle.mjs');
   const entryPoints = [join(folder, 'app.mjs')];
   await build({ entryPoints, outfile, format, minify, external, bundle: true, platform: 'node', logLevel: 'error' });
@@ -60,45 +86,34 @@ for (const node of budget(['node24'], ['node', 'node24', 'node26']))
     skip: missing(node),
   }, async (context) => {
     const ports = await freePorts(2);
-    const folder = project(sourceOf(ports, 'first', 1));
+    const folder = project(watchedSource(ports, 'first', 1));
     const application = new Application(context, folder, ports[0]!, [node, '--watch', 'app.mjs']).start();
-    const edit = (label: string, factor: number): Promise<string> => {
-      writeTree({ 'app.mjs': sourceOf(ports, label, factor) }, folder);
+    const edit = (label: string, step: number): Promise<string> => {
+      writeTree({ 'app.mjs': watchedSource(ports, label, step) }, folder);
       return until(label, () => application.answer().then((text) => (text.startsWith(label) ? text : undefined)));
     };
-    const hash = /^first 1 NEGATIVE (\w{32})$/.exec(await application.answer())?.[1];
-    assert.equal(await edit('second', 1), `second 2 NEGATIVE ${hash}`);
-    assert.match(await edit('third', 10), /^third 12 /);
+    assert.match(await application.answer(), /^first 1 /);
+    const hash = /^second 11 (\w{32})$/.exec(await edit('second', 10))?.[1];
+    assert.ok(hash, application.output);
+    // Every run sees in test/embed/machine-source.test.ts that such an edit keeps the hash.
+    if (budget(false, true)) assert.equal(await edit('third', 10), `third 21 ${hash}`);
     assert.equal(application.output.match(/first starts/g)?.length, 1, application.output);
   });
 
 const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
   [true, false].flatMap((minify) => [[], ['scriptorium']].map((external) => ({ format, minify, external }))),
 );
-for (const { format, minify, external } of budget([BUILDS[0]!, BUILDS.at(-1)!], BUILDS))
-  test(`a bundle runs a node: ${JSON.stringify({ format, minify, external })}`, async (context) => {
-    const ports = await freePorts(2);
-    const folder = project(sourceOf(ports, 'bundle', 1, external.length > 0 ? 'zod' : budget('valibot', 'zod')));
-    const command = [process.execPath, await bundle(folder, format, minify, external)];
-    const application = new Application(context, folder, ports[0]!, command).start();
-    assert.match(await application.answer(), /^bundle 1 NEGATIVE /);
-    assert.equal(application.output.match(/bundle starts/g)?.length, 1);
+for (const { format, minify, external } of budget([BUILDS[0]!], BUILDS))
+  test(`a bundle runs a node and its handlers, by the installed package: ${JSON.stringify({ format, minify, external })}`, async () => {
+    const folder = project(bundledSource(budget('valibot', 'zod')));
+    const file = await bundle(folder, format, minify, external);
+    const run = () => runCommand(process.execPath, file, join(folder, 'data'));
+    const { code, stdout, stderr } = await run();
+    assert.deepEqual([code, stdout], [7, 'starts file:\n1 NEGATIVE INVALID_INPUT 1 news true true\n'], stderr);
+    assert.match(stderr, /^(scriptorium node warning: .*\n)*$/);
+    if (external.length > 0) return;
+    rmSync(join(folder, 'node_modules/scriptorium'));
+    assert.match((await run()).stdout, /^NOT_BUILT .* none is installed beside .*; install version/m);
+    writeTree({ 'node_modules/scriptorium/package.json': '{ "version": "0.0.1" }' }, folder);
+    assert.match((await run()).stdout, /^NOT_BUILT .* 0\.0\.1 is installed beside/m);
   });
-
-test('a bundle finds named logs in the installed package, and says if that is missing or of another version', async () => {
-  const folder = project(`
-    import { startNode } from 'scriptorium';
-    import { NAMED_LOGS, NamedLogs } from 'scriptorium/logs';
-    startNode({ directory: process.argv[2], machine: NAMED_LOGS }).then(async (node) => {
-      await node.ready();
-      console.log(await new NamedLogs(node).log('a').append(new Uint8Array(1)));
-      await node.stop();
-    }, (error) => console.log(error.code, error.message));`);
-  const file = await bundle(folder, 'cjs');
-  const said = async () => (await runCommand(process.execPath, file, join(folder, 'data'))).stdout;
-  assert.equal(await said(), '1\n');
-  rmSync(join(folder, 'node_modules/scriptorium'));
-  assert.match(await said(), /^NOT_BUILT .* none is installed beside .*; install version/);
-  writeTree({ 'node_modules/scriptorium/package.json': '{ "version": "0.0.1" }' }, folder);
-  assert.match(await said(), /^NOT_BUILT .* 0\.0\.1 is installed beside/);
-});

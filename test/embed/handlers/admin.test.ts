@@ -3,8 +3,6 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import type { HttpRequest } from '../../../src/index.ts';
-import { until } from '../../../src/tools/cluster/until.ts';
-import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 import { parseExposition } from '../../ops/admin/exposition-parser.ts';
 import { ask, express, freeAddress, listen, newNode, SERVERS } from './servers.ts';
 
@@ -44,23 +42,6 @@ test('a node that waits for its peers lives, and names them only to those who ar
   assert.equal((await ask(admin, '/cluster', OPS)).status, 503);
 });
 
-test('a state machine without named logs gets no request for a stream', async () => {
-  assert.equal((await ask(node.streams({ read: [], write: ['a'] }), '/v1/stream/a', { method: 'PUT' })).status, 501);
-});
-
-test('the dashboard finds its figures below a prefix, with and without a slash', NEEDS_BROWSER, async (context) => {
-  const base = await listen(
-    context,
-    SERVERS.Hono(() => node.admin({ allow: () => true })),
-  );
-  await withPage(async (page) => {
-    for (const url of [base, `${base}/`]) {
-      await page.goto(url);
-      await page.locator('#workers .state').waitFor();
-    }
-  });
-});
-
 test('/metrics has each family and each series once, for both roles', async () => {
   const families = parseExposition(await (await ask(node.admin({ allow }), '/metrics', OPS)).text());
   const terms = families.filter(({ name }) => name === 'scriptorium_term');
@@ -84,22 +65,21 @@ test("nodes share the application's registry until they stop", async () => {
     await registry.metrics(),
     /^scriptorium_scribe_sync_duration_seconds_bucket\{node=.*le="\+Inf"\} [1-9]/m,
   );
+  const put = await ask(node.streams({ read: [], write: ['a'] }), '/v1/stream/a', { method: 'PUT' });
+  assert.equal(put.status, 501, 'a state machine without named logs gets no request for a stream');
+  await registry.metrics();
+  assert.match(await registry.metrics(), /http_responses_total.*"501"/, 'a metric that came later');
   registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
   assert.match(await registry.metrics(), /^scriptorium_worker_leaderships_total\{/m);
 
+  const reused = new Registry();
+  await forming.registerMetrics(reused);
   await forming.stop();
+  await node.registerMetrics(reused);
+  assert.match(await reused.metrics(), /^scriptorium_ready.* 1$/m);
   assert.equal((await waiting).status, 503, 'a request that has waited for the cluster ends too');
   assert.deepEqual(await ready(), lines.slice(1));
   await node.stop();
   assert.doesNotMatch(await registry.metrics(), /scriptorium/);
   assert.match(await registry.metrics(), /^process_open_fds \d/m);
-
-  await using next = await newNode();
-  await next.registerMetrics(registry);
-  await next.ready();
-  await ask(next.streams({ read: [] }), '/v1/stream/a');
-  await until(
-    'a metric that came later',
-    async () => /http_responses_total.*"403"/.exec(await registry.metrics()) ?? undefined,
-  );
 });

@@ -1,6 +1,6 @@
 /** The machine of the tests of an embedded node. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { defineMachine, Refusal } from '../../../src/machine.ts';
+import { defineMachine, Refusal } from 'scriptorium/machine';
 
 /** A library of schemas would take longer to load than these tests run. */
 const NUMBER: StandardSchemaV1<number> = {

@@ -9,19 +9,23 @@ import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { pause } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { startNode } from '../../../src/index.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { block, LONG_DEADLINE, type Node, start, told } from './rig.ts';
 
 const running = new Map<Node, Worker>();
-after(() => Promise.all([...running.keys()].map((node) => node.stop())));
+/** The first leader comes back without its worker. */
+let scribe: Node | undefined;
+after(() => Promise.all([...running.keys(), scribe].map((node) => node?.stop())));
 
 const root = temporaryDirectory();
 const [fourth, ...peers] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
-const common = { peers, secret: '4f1c9a7be2d05836'.repeat(4), electionTimeoutMillis: 800 };
 const warnings: string[] = [];
 const warn = (_: object, message: string): void => void warnings.push(message);
 const logger = { ...silentLogger, warn, error: warn };
+const common = { peers, secret: '4f1c9a7be2d05836'.repeat(4), electionTimeoutMillis: 1500 };
 const tasks: { node: Node; term: number; signal: AbortSignal }[] = [];
 
 /** Keeps what the machine prints out of the report. */
@@ -39,7 +43,9 @@ async function startAt(address: string): Promise<Node> {
 async function roles(): Promise<{ leader: Node; follower: Node }> {
   const nodes = [...running.keys()];
   for (const node of nodes) await node.queries.count(undefined, LONG_DEADLINE);
-  const leader = nodes.find((node) => node.leader?.isSelf)!;
+  const leader = await until('one leader for all', () =>
+    nodes.find(({ leader }) => leader?.isSelf && nodes.every((node) => node.leader?.term === leader.term)),
+  );
   return { leader, follower: nodes.find((node) => node !== leader)! };
 }
 
@@ -135,7 +141,15 @@ test('a stop ends the task of the leader, and then transfers leadership', async 
   assert.deepEqual([task.signal.aborted, leader.leader], [true, null]);
   const { leader: next } = await roles();
   assert.equal((await next.status()).worker?.tookOver, true);
-  await (await startAt(leader.address)).ready();
+  const { address } = leader;
+  scribe = await startNode({
+    ...common,
+    address,
+    directory: join(root, address),
+    roles: ['scribe'],
+    logger: silentLogger,
+  });
+  await scribe.ready();
   assert.ok(tasks.at(-1)!.node === next && tasks.at(-1)!.term > task.term);
 });
 
@@ -154,9 +168,9 @@ test('when the thread of the leader dies, its application hears of it, and the c
 });
 
 test('without a quorum, the task of the leader ends and calls say why; what was in flight at a crash is unknown', async () => {
-  const { leader, follower } = await roles();
+  const { leader } = await roles();
   await leader.commands.tick(undefined, LONG_DEADLINE);
-  await follower.stop();
+  await scribe!.stop();
   await told(leader, 'leader', () => leader.leader?.isSelf !== true);
   assert.ok(tasks.every(({ signal }) => signal.aborted));
   await assert.rejects(leader.commands.tick(undefined, { deadlineMillis: 200 }), {

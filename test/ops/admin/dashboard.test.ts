@@ -70,6 +70,19 @@ test(
       await page.setViewportSize({ width: 390, height: 700 });
       const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.figure')].map((it) => it.offsetTop)");
       assert.equal(tops[0], tops[1], 'a phone shows two figures in a row');
+
+      // As in an application's server: the page finds its figures below a prefix, with and without a slash.
+      await page.route('http://app.example/**', async (route) => {
+        const path = /\/admin\/?(.*)/.exec(route.request().url())?.[1];
+        if (path === undefined) return await route.fulfill({ status: 404 });
+        const answer = await fetch(`http://${server.address}/${path}`);
+        await route.fulfill({ headers: Object.fromEntries(answer.headers), body: await answer.text() });
+      });
+      for (const path of ['admin', 'admin/']) {
+        await page.goto(`http://app.example/${path}`);
+        await page.locator('#workers .state').waitFor();
+      }
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
     });
   },
 );
