@@ -11,7 +11,7 @@ import { EmbeddedNode } from '../../../src/embed/node.ts';
 import { NodeThread } from '../../../src/embed/node-thread.ts';
 import { deferred } from './rig.ts';
 
-const PATIENT = { drainMillis: 20_000 };
+const LONG_DRAIN = { drainMillis: 20_000 };
 
 function open(context: TestContext) {
   const caller = new Caller(new MessageChannel().port1);
@@ -49,7 +49,7 @@ test('a stop waits for the task of the leader, even if functions of onStop throw
   node.onStop(() => assert.fail('no server'));
   void node.whileLeader(() => finishing.promise.then(() => events.push('finished')));
   await lead([1, true]);
-  const stopped = node.stop(PATIENT);
+  const stopped = node.stop(LONG_DRAIN);
   await turns();
   finishing.resolve();
   await Promise.all([stopped, node.stop()]);
@@ -67,7 +67,7 @@ test('a stop does not wait for `ready`', async (context) => {
   const { node, events } = open(context);
   await assert.rejects(node.ready({ signal: AbortSignal.abort() }), { code: 'DEADLINE_BEFORE_SEND' });
   const refused = assert.rejects(node.ready(), { code: 'CLOSED', outcome: 'not-executed' });
-  await node.stop(PATIENT);
+  await node.stop(LONG_DRAIN);
   assert.deepEqual(events, ['stopped']);
   await refused;
 });

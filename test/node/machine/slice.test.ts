@@ -119,7 +119,7 @@ for (const [name, [source, expected]] of Object.entries(KEPT))
   });
 
 /** Each adds 1 to `t[0].n`. */
-const DETOURS = [
+const INDIRECT = [
   'for (const one of [...t]) one.n++',
   'for (const one of t.filter(Boolean)) one.n++',
   'Array.from(t)[0].n++',
@@ -140,8 +140,8 @@ const DETOURS = [
 ];
 
 test('a slice has the changes that are made through copies, collections, methods and results', async () => {
-  const text = await sliced(`const t = [{ n: 0 }]; ${DETOURS.join(';\n')}; Array.of(() => t[0].n)`);
-  assert.equal(await resultOf(text), DETOURS.length, text);
+  const text = await sliced(`const t = [{ n: 0 }]; ${INDIRECT.join(';\n')}; Array.of(() => t[0].n)`);
+  assert.equal(await resultOf(text), INDIRECT.length, text);
 });
 
 const CHANGED = /uses `t`, which the application changes \(app.mts:1:\d+\)/;
