@@ -3,16 +3,21 @@
  * beside another built checkout if one is named. `status` asks three scribes and two workers.
  */
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { median } from '../src/base/median.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 
-const PROGRAM = 'dist/src/cli/main.js';
+/** Stands for the program that a checkout's package installs. */
+const PROGRAM = 'scriptorium';
 const ROOT = join(import.meta.dirname, '..', '..');
 
 const rounds = roundsAsked(21);
 const checkouts = [ROOT, ...process.argv.slice(3, 4).map((path) => resolve(path))];
+
+const programOf = (checkout: string): string =>
+  JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).bin[PROGRAM];
 
 /** Of the whole process. It gets no variables: with NODE_EXTRA_CA_CERTS, Node.js alone takes twice as long. */
 function cpuMillisOf({ cwd, args }: { readonly cwd: string; readonly args: readonly string[] }): number {
@@ -26,7 +31,8 @@ function cpuMillisOf({ cwd, args }: { readonly cwd: string; readonly args: reado
 }
 
 async function measure(name: string, ...args: readonly string[]): Promise<void> {
-  const subjects = [{ cwd: ROOT, args: ['--eval', ''] }, ...checkouts.map((cwd) => ({ cwd, args }))];
+  const argsIn = (cwd: string) => (args[0] === PROGRAM ? args.with(0, programOf(cwd)) : args);
+  const subjects = [{ cwd: ROOT, args: ['--eval', ''] }, ...checkouts.map((cwd) => ({ cwd, args: argsIn(cwd) }))];
   const [bare = [], own = [], other] = await inTurn(subjects, { rounds, alternates: true }, cpuMillisOf);
   const beside = (base: readonly number[], what: string): string =>
     `, ${medianRatio(own, base).toFixed(2)} × ${what} (${median(base)?.toFixed(0)} ms)`;

@@ -26,7 +26,7 @@ const UPLOT = { folder: 'node_modules/uplot', files: ['uPlot.iife.min.js', 'uPlo
 const loadOnFirstUse = {
   name: 'load on first use',
   setup(on) {
-    on.onResolve({ filter: /^node:(child_process|dns|tls|v8)$/ }, ({ path, namespace }) =>
+    on.onResolve({ filter: /^node:(child_process|dns|fs\/promises|os|tls|v8)$/ }, ({ path, namespace }) =>
       namespace === 'late' ? { path, external: true } : { path, namespace: 'late' },
     );
     // An import copies a module's own properties, but keeps its prototype.
@@ -50,6 +50,11 @@ const onlyStatus = {
         ? { path: `./${relative(CLI, join(resolveDir, path))}`, external: true }
         : null,
     );
+    // Cached bytecode cannot import, so src/cli/bin.cts lends it a function that does.
+    on.onEnd(({ outputFiles = [] }) => {
+      for (const file of outputFiles)
+        file.contents = Buffer.from(file.text.replace(/\bimport\(/g, '(module.import ?? ((name) => import(name)))('));
+    });
     on.onLoad({ filter: /\/dist\/src\/.*\.js$/ }, ({ path }) => {
       // Each module keeps its own address, from which it finds the addon or package.json.
       const url = `new URL(\`${relative(CLI, path)}\`, bundleUrl).href`;
@@ -91,7 +96,7 @@ function ignoreUnusedDeclarations() {
       used.add(join(path, '..', `${name}.d.ts`));
   }
   const kept = [...used].map((path) => `!/${relative(COMPILED, path)}`);
-  replace(join(COMPILED, '.npmignore'), ['*.map', '*.d.ts', ...kept].join('\n'));
+  replace(join(COMPILED, '.npmignore'), ['*.map', '*.d.ts', '*.d.cts', ...kept].join('\n'));
 }
 
 const changedAt = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);

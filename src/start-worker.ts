@@ -41,6 +41,11 @@ const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive:
 
 type Settings = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
 
+/** @internal For a worker that starts only once its peers answer: rejects now with the BAD_OPTION that would come then. */
+export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
+  await archiveService(options);
+}
+
 /** Options are read at once, so that a wrong one ends the start. Without any, the service runs while the log names an archive. */
 async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFactory | LazyService> {
   const load = async () => await (await import('./ops/archive/service/archiver.ts')).archiverWith(options);

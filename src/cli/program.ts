@@ -115,7 +115,8 @@ export function parseFlags(commands: readonly Command[], args: readonly string[]
     .exitOverride()
     .configureOutput({ writeOut: (more) => (text += more), writeErr: () => {}, outputError: () => {} });
   const choose = (chosen: GivenFlags) => (given = chosen);
-  for (const { heading, word, summary, hidden = false } of FIRST_WORDS) {
+  const called = FIRST_WORDS.filter(({ word }) => word === args[0]);
+  for (const { heading, word, summary, hidden = false } of called.length > 0 ? called : FIRST_WORDS) {
     const added = program.commandsGroup(heading).command(word, { hidden }).description(summary);
     // A command can be a parent too: `bench` and `bench compare`.
     const own = commands.find((command) => fullNameOf(command) === word);

@@ -10,7 +10,7 @@ import { ScribeNode } from '../node/scribe/node.ts';
 import { WORKER_RULES } from '../node/worker/options.ts';
 import { proposalLimits } from '../node/worker/proposals/batch-limits.ts';
 import type { OptionNames } from '../ops/bootstrap/peers.ts';
-import { ARCHIVE, WorkerNode } from '../start-worker.ts';
+import { ARCHIVE, checkArchiveOptions, WorkerNode } from '../start-worker.ts';
 import { type ScribeRole, Servers, type WorkerRole } from './by-peers.ts';
 import type { NodeSettings } from './settings.ts';
 
@@ -63,6 +63,7 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
   checkServerRuntime();
   const { address, listen, peers = [], secret, roles = ['scribe', 'worker'] } = settings;
   if (!roles.includes('scribe')) checkArgument('address', address, ADDRESS);
+  if (roles.includes('worker')) await checkArchiveOptions(settings.archive);
   return await Servers.start({
     address,
     listen,

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 
-const PROGRAM = join(ROOT, 'dist/src/cli/main.js');
+const PROGRAM = join(ROOT, 'dist/src/cli/bin.cjs');
 
 const folder = writeTree({
   'list-files.cjs': `process.on('exit', () => {

@@ -5,7 +5,17 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -113,18 +123,23 @@ describe('the package alone', () => {
     () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
   );
 
-  test("is at most 20 packages and, with one system's binary, 25 MiB", (context) => {
+  test('is at most 20 packages and 25 MB, with the four binaries of a release', (context) => {
     const prebuilds = join(modules, 'scriptorium', 'prebuilds');
-    for (const name of readdirSync(prebuilds))
-      if (name !== `linux-${process.arch}-glibc.node`) rmSync(join(prebuilds, name));
+    const binaries = readdirSync(prebuilds);
+    // Without Zig, copies of this machine's binary stand in for the others.
+    for (let count = binaries.length; count < 4; count++)
+      cpSync(join(prebuilds, binaries[0]!), join(prebuilds, `stand-in-${count}`));
     const packages = outputOf('npm', 'ls', '--prefix', alone, '--all', '--parseable').split('\n').slice(1);
-    const kibibytes = Number.parseInt(outputOf('du', '-sk', modules), 10);
-    context.diagnostic(`${packages.length} packages, ${kibibytes} KiB`);
+    // esbuild's binary has two names.
+    const files = new Set(outputOf('find', modules, '-type', 'f', '-printf', '%s %i\n').split('\n'));
+    const bytes = [...files].reduce((sum, line) => sum + Number.parseInt(line, 10), 0);
+    const onDisk = Number.parseInt(outputOf('du', '-sB1', modules), 10);
+    context.diagnostic(`${packages.length} packages, ${bytes} bytes, ${onDisk} in whole blocks of this disk`);
     assert.ok(packages.length > 1 && packages.length <= 20, packages.join('\n'));
-    assert.ok(kibibytes <= 25 * 1024, `${kibibytes} KiB`);
+    assert.ok(bytes <= 25_000_000, `${bytes} bytes`);
   });
 
-  test('has every declaration that its entry points need', async () => {
+  test('has declarations that compile without the optional peers', async () => {
     const entries = ['', '/journal', '/machine', '/logs', '/service', '/hosting', '/testing'];
     writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
     const compilerOptions = {
@@ -136,7 +151,41 @@ describe('the package alone', () => {
     writeFileSync(join(alone, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
     const { stdout } = await runCommand(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', alone, '--listFiles');
     assert.match(stdout, /start-node\.d\.ts/);
-    assert.doesNotMatch(stdout, /error TS\d+(?!.*'(uWebSockets\.js|fast-check)')/);
+    assert.doesNotMatch(stdout, /error TS/);
+  });
+
+  test('refuses a bucket before a node waits for its peers, or makes its directory', async () => {
+    const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+    const directory = join(alone, 'node');
+    const options = { directory, address: peers[0], peers, archive: { url: 's3://bucket' } };
+    writeFileSync(
+      join(alone, 'node.mjs'),
+      `import { startNode } from 'scriptorium';
+      const machine = { module: new URL(import.meta.resolve('scriptorium/logs')) };
+      await (await startNode({ ...${JSON.stringify(options)}, machine })).stop();`,
+    );
+    assert.match((await runCommand(process.execPath, join(alone, 'node.mjs'))).stderr, REMEDY);
+    const flags = ['--dir', directory, '--address', peers[0]!, '--peers', peers.join(), '--archive', 's3://bucket'];
+    assert.match((await runCommand(program, 'node', ...flags)).stderr, REMEDY);
+    assert.ok(!existsSync(directory));
+  });
+
+  test('keeps the bytecode of `status`, but runs none that is cut off or of other code', async () => {
+    const cache = join(modules, 'scriptorium/dist/status.bytecode');
+    const bundle = join(modules, 'scriptorium/dist/src/cli/status.cjs');
+    await Cluster.with({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
+      const isCompiled = async (prints: RegExp): Promise<boolean> => {
+        const before = statSync(cache, { throwIfNoEntry: false });
+        assert.match((await runCommand(program, 'status', '--cluster', clusterFile)).stdout, prints);
+        return statSync(cache).ino !== before?.ino;
+      };
+      assert.ok(await isCompiled(/lease ms/));
+      assert.ok(!(await isCompiled(/lease ms/)));
+      writeFileSync(cache, readFileSync(cache).subarray(0, -1000));
+      assert.ok(await isCompiled(/lease ms/));
+      writeFileSync(bundle, readFileSync(bundle, 'utf8').replace('lease ms', 'LEASE MS'));
+      assert.ok(await isCompiled(/LEASE MS/));
+    });
   });
 
   test('refuses a bucket with the remedy, and `check` names a worker that cannot use the one in the log', async (context) => {

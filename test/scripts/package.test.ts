@@ -47,7 +47,7 @@ describe('the npm package', () => {
       typeof entry === 'string' ? [] : entry.default,
     );
     const modules = filesFrom(
-      [manifest.bin.scriptorium, ...exported].map((path) => join(path)),
+      [manifest.bin.scriptorium, 'dist/src/cli/main.js', ...exported].map((path) => join(path)),
       [/\bfrom '(\.[^']+\.js)'/g, /\bimport\('(\.[^']+\.js)'\)/g, /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g],
     );
     assert.ok(
@@ -70,6 +70,17 @@ describe('the npm package', () => {
     assert.ok(files.has(path));
     for (const name of ['pino', 'sonic-boom', 'asn1js', 'uplot'])
       assert.match(read(path), new RegExp(`^===== ${name} \\d[^=]*Copyright`, 'm'));
+  });
+
+  test('has every file that its documents link to', () => {
+    const links = [...files]
+      .filter((path) => path.endsWith('.md'))
+      .flatMap((path) => [...read(path).matchAll(/\]\(([\w./-]+)[#)]/g)].map(([, to]) => join(dirname(path), to!)));
+    assert.ok(links.includes('docs/tutorial.md'), 'the search finds too little');
+    assert.deepEqual(
+      links.filter((to) => !files.has(to) && ![...files].some((path) => path.startsWith(join(to, '/')))),
+      [],
+    );
   });
 
   test('has every source that the addon is compiled from', () => {
@@ -122,7 +133,7 @@ describe('the npm package', () => {
 
 describe('an installed package', () => {
   let folder = '';
-  const program = (): string => join(folder, 'dist', 'src', 'cli', 'main.js');
+  const program = (): string => join(folder, manifest.bin.scriptorium);
   const run = (...args: string[]) => spawnSync(process.execPath, [program(), ...args], { encoding: 'utf8' });
   const start = () => run('init', '--dir', join(folder, 'data'), '--scribe', 'a=127.0.0.1:7101');
 
@@ -171,7 +182,8 @@ describe('an installed package', () => {
     truncateSync(module, 1000);
     const cutOff = start();
     rmSync(module);
-    for (const { status, stderr } of [cutOff, start()]) {
+    truncateSync(join(module, '../status.cjs'), 1000);
+    for (const { status, stderr } of [cutOff, start(), run('status')]) {
       assert.equal(status, 4);
       assert.match(stderr, /^scriptorium: NOT_BUILT: the build is not complete: run `npm run setup` .*\n$/);
     }

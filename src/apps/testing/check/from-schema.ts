@@ -57,6 +57,7 @@ const NUMBERS = [0, 1, 2, 3, -1, 0.5, 100, 1000, 60_000];
 /** For what JSON Schema cannot say. */
 const ANYTHING = ['a', 'b', 1, 2, true, null, 1n, 2n, new Date(Date.UTC(2030)), Uint8Array.of(1), { a: 1 }, ['a']];
 
+/** @internal Users get the declarations of this file, and may lack fast-check. */
 export const arbitraryOf = (root: JsonSchema): Arbitrary<unknown> => new Translation(root).value(root, 0);
 
 class Translation {

@@ -19,7 +19,7 @@ import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/b
 import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfWorker } from '../../../ops/admin/nodes.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import { WorkerNode } from '../../../start-worker.ts';
+import { checkArchiveOptions, WorkerNode } from '../../../start-worker.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
@@ -265,6 +265,7 @@ export async function runWorker(
 ) {
   reserveDescriptors(settings.reservedDescriptors ?? null);
   const { resp, http, admin, archive, startEmptyBeside } = settings;
+  await checkArchiveOptions(archiveIn(settings));
   const stateMachine = await machineIn(settings);
   let engine = null as RedisEngine | null;
   const start = async (place: WorkerPlace): Promise<WorkerNode> => {

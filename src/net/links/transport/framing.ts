@@ -130,7 +130,7 @@ export class StreamFraming implements Framing {
 
   end(): void {
     this.#gatherer.flush();
-    this.#socket.end();
+    if (!this.#socket.writableEnded) this.#socket.end(); // a second call makes an error, with its stack, and drops it
   }
 
   /**

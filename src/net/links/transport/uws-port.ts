@@ -1,14 +1,18 @@
 /** Loads uWebSockets.js, and has one of its apps listen. */
-import type { TemplatedApp, us_listen_socket } from 'uWebSockets.js';
+
+// biome-ignore lint/suspicious/noTsIgnore: there is an error only where the package is missing
+/** @ts-ignore This form of comment stays in the declarations, which must compile without the optional package. */
+import type * as Library from 'uWebSockets.js';
 import { createServer } from 'node:net';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { listen as listenTcp } from '../../listen.ts';
 import { hasDescriptors } from './uws-limiter.ts';
 
-export type { TemplatedApp, WebSocket } from 'uWebSockets.js';
+export type TemplatedApp = Library.TemplatedApp;
+export type WebSocket<Data> = Library.WebSocket<Data>;
 
 /** The module uWebSockets.js, which is optional. */
-export type Uws = typeof import('uWebSockets.js');
+export type Uws = typeof Library;
 
 /** In a variable, so that a bundler does not look for this optional, native package. */
 const PACKAGE = ['uWebSockets', 'js'].join('.');
@@ -31,7 +35,7 @@ export async function loadUws(): Promise<Uws | Error> {
  */
 export async function listenOn(
   library: Uws,
-  app: TemplatedApp,
+  app: Library.TemplatedApp,
   host: string,
   asked: number,
 ): Promise<{ readonly port: number; stop(): void }> {
@@ -65,14 +69,14 @@ export async function listenOn(
   return { port, stop };
 }
 
-function bind(app: TemplatedApp, host: string, port: number): Promise<us_listen_socket | false> {
+function bind(app: TemplatedApp, host: string, port: number): Promise<Library.us_listen_socket | false> {
   return new Promise((resolve) => {
     // Without the exclusive flag, a second process could listen on this port and receive half of the links.
     const listenWithFlags = app.listen as unknown as (
       host: string,
       port: number,
       flags: number,
-      done: (socket: us_listen_socket | false) => void,
+      done: (socket: Library.us_listen_socket | false) => void,
     ) => void;
     listenWithFlags.call(app, host, port, EXCLUSIVE_PORT, resolve);
   });

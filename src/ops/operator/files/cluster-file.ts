@@ -2,7 +2,7 @@
  * The cluster file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts
  * with the same first log entry. Later, only the log defines the members. The file then serves to find the scribes.
  */
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -126,7 +126,7 @@ export function createCluster(
 export async function readClusterFile(path: string): Promise<ClusterFile> {
   let text: string;
   try {
-    text = await readFile(path, 'utf8');
+    text = readFileSync(path, 'utf8'); // it is small, and `status` would start the pool of threads only for this
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const why = code === 'EISDIR' ? `it is a directory; name the file, such as ${join(path, 'cluster.json')}` : message;
