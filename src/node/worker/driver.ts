@@ -21,7 +21,7 @@ import { Applier, type ApplyTarget, type LiveState, type Reader } from './apply/
 import { CommitTally } from './apply/commit-tally.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
-import { type ClusterView, clusterViewOf, stillUnknown, whyNobodyServes } from './health/cluster-view.ts';
+import { type ClusterView, clusterViewOf, isRecent, stillUnknown, whyNobodyServes } from './health/cluster-view.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { BatchMemory } from './proposals/batch-memory.ts';
 import { type Proposal, type ProposalLimits, Proposals, type Settlement } from './proposals/proposals.ts';
@@ -86,11 +86,13 @@ export class WorkerDriver {
     const now = this.#clock.now();
     if (event.kind === 'message' && event.message.kind === 'appendReply')
       this.#options.metrics.heard(event.from, event.message, now - this.#options.links.heldMillisOf(event.from));
-    const before = this.#core.timestampMillis;
+    const { timestampMillis: before, heard } = this.#core;
     const effects = this.#core.step(event, now);
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects, now);
+    // The scribes may have named the leader long before. It counts only from its own first word.
+    if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   });

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { nextChange } from '../../../src/base/changes.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { LoggedClock } from '../../../src/base/logged-clock.ts';
 import type { WorkerEvent } from '../../../src/core/effects.ts';
@@ -192,6 +193,28 @@ test('R33: a worker that has stopped before a poison entry does not take over fr
     assert.equal(driven.driver.core.role, isStuck ? 'learner' : 'candidate');
     driven.driver.stop();
   }
+});
+
+test('the first word of a known leader is announced, and no further one', async () => {
+  const { driver, clock } = new Driven(await startHost({ module: RECORDER, options: '#' }));
+  const from = workerKey('v1');
+  driver.step({
+    kind: 'linkUp',
+    from,
+    peer: { role: 'worker', identity: { workerId: 'v', incarnation: 'v1', address: 'v:1' } },
+  });
+  const isAnnounced = (): Promise<boolean> => {
+    const changed = nextChange(1);
+    driver.step({ kind: 'message', from, message: appendOf(1, ORIGIN) });
+    return changed;
+  };
+  await isAnnounced();
+  assert.equal(await isAnnounced(), false);
+  const later = clock.now() + 60_000;
+  clock.now = () => later; // as after a stall: no timer has fired
+  assert.equal(driver.clusterView.leader, null);
+  assert.equal(await isAnnounced(), true);
+  driver.stop();
 });
 
 test('N05: queries that wait are bounded together, and what is beyond the bound is refused', async () => {

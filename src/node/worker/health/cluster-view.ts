@@ -35,10 +35,13 @@ export const unavailableView = (unavailableReason: ScriptoriumError): ClusterVie
 /** After this many election timeouts without a leader, a worker reports the problem. Most elections end sooner. */
 const SILENCES = 4;
 
+export const isRecent = ({ at, leaderTimeoutMillis }: WorkerCore['heard'], now: number): boolean =>
+  now - at < SILENCES * leaderTimeoutMillis;
+
 export function clusterViewOf(core: WorkerCore, now: number): ClusterView {
   const { configuration, leader, role, halted, missingEntry, heard, tookOver, commit, tail } = core;
   const leads = role === 'leader';
-  const isLed = leads || now - heard.at < SILENCES * heard.leaderTimeoutMillis;
+  const isLed = leads || isRecent(heard, now);
   return {
     scribes: votersOf(configuration.configuration).map((scribe) => ({
       ...scribe,
