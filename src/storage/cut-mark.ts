@@ -8,10 +8,12 @@ import { cannotMake } from './file-errors.ts';
 
 const markIn = (directory: string): string => join(directory, 'log-was-cut');
 
+export const wasCut = (directory: string): boolean => existsSync(markIn(directory));
+
 /** The mark is durable before `cut` begins. */
 export async function withCutMark<T>(directory: string, cut: () => Promise<T>): Promise<T> {
   const path = markIn(directory);
-  const isNew = !existsSync(path);
+  const isNew = !wasCut(directory);
   try {
     await writeFile(path, '');
     await syncFolder(directory);
@@ -26,7 +28,7 @@ export async function withCutMark<T>(directory: string, cut: () => Promise<T>): 
 
 /** Throws CORRUPT if the directory is marked. Even a scribe that seems alone may have lost the entry that added others. */
 export function assertUncut(directory: string): void {
-  if (!existsSync(markIn(directory))) return;
+  if (!wasCut(directory)) return;
   throw new ScriptoriumError(
     'CORRUPT',
     `the log in ${directory} was cut, so this scribe may have forgotten what it has acknowledged; replace it, or if the ` +

@@ -1,4 +1,5 @@
 /** Unsafe recovery on directories of scribes that do not run: what disks cannot read, disks that are full, and kill -9. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { cpSync, existsSync, readdirSync, rmSync, truncateSync } from 'node:fs';
@@ -16,6 +17,7 @@ import {
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { StoppedScribe } from '../../../src/ops/operator/offline/stopped-scribe.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
+import { withCutMark } from '../../../src/storage/cut-mark.ts';
 import { inspectDirectory } from '../../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
@@ -360,4 +362,13 @@ test('P31 S46: killed in the middle of the copy it leaves no cluster, and the ol
   const elsewhere = temporaryDirectory();
   await recover(plan, elsewhere, false);
   await assertRecovered(lost, elsewhere, LONG_LOG);
+});
+
+test('R26: a log that was cut counts for no quorum, so it can be recovered', async () => {
+  const directory = temporaryDirectory();
+  await formatScribe(createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]), 'a', directory, {
+    segmentBytes: SEGMENT_BYTES,
+  });
+  await withCutMark(directory, async () => {});
+  assert.deepEqual((await planRecovery([directory], false)).through, { index: 1, term: 1 });
 });

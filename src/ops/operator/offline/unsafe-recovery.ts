@@ -25,6 +25,7 @@ import {
 } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
+import { wasCut } from '../../../storage/cut-mark.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import type { JournalIdentity } from '../../../storage/journal-types.ts';
 import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
@@ -140,7 +141,9 @@ export function planRecovery(
     const isHere = (uuid: StorageUuid): boolean => survivors.some(({ identity }) => identity.storageUuid === uuid);
     const { configuration: numbers } = configuration;
     const isBeyondChosen = !best.has(through);
-    const isQuorum = isVoteQuorum(numbers, isHere) && isCommitQuorum(numbers, isHere);
+    const canStart = (uuid: StorageUuid): boolean =>
+      survivors.some(({ identity, directory }) => identity.storageUuid === uuid && !wasCut(directory));
+    const isQuorum = isVoteQuorum(numbers, canStart) && isCommitQuorum(numbers, canStart);
     if (isQuorum && missing.length === 0 && !isBeyondChosen && (await isWhole(best)))
       throw refusal('these directories are a quorum: nothing is lost, start their scribes');
     // The scribe may have been removed by an entry that only the archive has.
