@@ -205,7 +205,7 @@ test('the first word of a known leader is announced, and no further one', async 
   });
   const isAnnounced = (): Promise<boolean> => {
     const changed = nextChange(1);
-    driver.step({ kind: 'message', from, message: appendOf(1, ORIGIN) });
+    driver.step({ kind: 'message', from, message: { ...appendOf(1, ORIGIN), leaderTimeoutMillis: 150 } });
     return changed;
   };
   await isAnnounced();
