@@ -27,4 +27,4 @@ export {
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
 export type { Checkpoint, LogEntry, LogReader, ReadOptions } from './storage/log-reader.ts';
 export type { ReadOnlyLog } from './storage/read-only-log.ts';
-export type { AppendOptions, FollowOptions, Sublog, ValueOptions } from './storage/sublog.ts';
+export type { AppendOptions, CheckpointOptions, FollowOptions, Sublog, ValueOptions } from './storage/sublog.ts';

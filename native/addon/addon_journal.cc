@@ -74,6 +74,7 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
   if (Status status = ReadInteger(given, "freeSegments", 0, 64, &free_segments); !status.ok()) return status;
   options_.max_free_segments = static_cast<uint32_t>(free_segments);
   options_.max_pending_bytes = pending_bytes;
+  options_.is_extended = given.Get("isExtended").ToBoolean();
   options_.allow_buffered = given.Get("allowBuffered").ToBoolean();
   options_.driven_by = DrivenBy::kCaller;
   return ReadWriteOptions(given);
@@ -468,6 +469,10 @@ Napi::Value NativeJournal::FindBulk(const Napi::CallbackInfo& info) {
 
 void NativeJournal::GiveUpFreeSegments(const Napi::CallbackInfo& info) {
   if (CheckOpen(info.Env())) journal_->GiveUpFreeSegments();
+}
+
+void NativeJournal::Reclaim(const Napi::CallbackInfo& info) {
+  if (CheckOpen(info.Env())) journal_->Reclaim();
 }
 
 Napi::Value NativeJournal::SublogState(const Napi::CallbackInfo& info) {

@@ -52,6 +52,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
                         InstanceMethod<&NativeJournal::FindBulk>("findBulk"),
                         InstanceMethod<&NativeJournal::GiveUpFreeSegments>("giveUpFreeSegments"),
+                        InstanceMethod<&NativeJournal::Reclaim>("reclaim"),
                         InstanceMethod<&NativeJournal::Repair>("repair"),
                         InstanceMethod<&NativeJournal::Damage>("damage"),
                         InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"),
@@ -156,6 +157,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory);
   Napi::Value SublogState(const Napi::CallbackInfo& info);
   Napi::Value FindBulk(const Napi::CallbackInfo& info);
+  void Reclaim(const Napi::CallbackInfo& info);
   void GiveUpFreeSegments(const Napi::CallbackInfo& info);
   Napi::Value Sublogs(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);

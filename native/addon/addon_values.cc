@@ -9,6 +9,12 @@ void SetValue(Napi::Object log, const std::vector<uint8_t>& value) {
   if (!value.empty()) log["value"] = Napi::Buffer<uint8_t>::Copy(log.Env(), value.data(), value.size());
 }
 
+Napi::Array ToNumbers(Napi::Env env, const std::set<uint64_t>& numbers) {
+  Napi::Array array = Napi::Array::New(env);
+  for (const uint64_t number : numbers) array[array.Length()] = ToNumber(env, number);
+  return array;
+}
+
 }  // namespace
 
 Napi::Error ToError(Napi::Env env, const Status& status) {
@@ -307,6 +313,8 @@ Napi::Object ToObject(Napi::Env env, const Cut& cut) {
   behind["blocks"] = ToNumber(env, loses.blocks);
   behind["batches"] = ranges;
   behind["votes"] = Napi::Boolean::New(env, loses.votes);
+  behind["values"] = ToNumbers(env, loses.values);
+  behind["cuts"] = ToNumbers(env, loses.cuts);
   behind["segments"] = ToNames(env, loses.segments);
   object["loses"] = behind;
   return object;

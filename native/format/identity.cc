@@ -27,15 +27,15 @@ std::string ToHex(const Id128& id) {
 
 Status CheckFormatVersion(uint32_t version, const std::string& path) {
   if (version == kFormatVersion) return Status();
-  return Status(Code::kUnsupportedFormat, path + ": written in format " + std::to_string(version) +
-                                              ", this build reads only format " + std::to_string(kFormatVersion));
+  return Status(Code::kUnsupportedFormat,
+                path + ": written in format " + std::to_string(version) + ", which this build does not read");
 }
 
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity) {
   std::array<uint8_t, kIdentityBytes> bytes{};
   uint8_t* to = bytes.data();
   Store<uint64_t>(to, kIdentityMagic);
-  Store<uint32_t>(to + 8, kFormatVersion);
+  Store<uint32_t>(to + 8, identity.is_extended ? kExtendedFormatVersion : kFormatVersion);
   Store<uint32_t>(to + 12, static_cast<uint32_t>(identity.scribe_id.size()));
   std::memcpy(to + 16, identity.cluster_id.data(), 16);
   std::memcpy(to + 32, identity.storage_uuid.data(), 16);
@@ -52,11 +52,14 @@ Result<Identity> DecodeIdentity(std::span<const uint8_t> bytes, const std::strin
   const uint8_t* at = bytes.data();
   if (Load<uint64_t>(at) != kIdentityMagic) return Status::At(Code::kCorrupt, path, 0, "is not an identity file");
   if (Load<uint32_t>(at + 124) != Crc32c(at, 124)) return Status::At(Code::kCorrupt, path, 0, "fails its checksum");
-  if (Status status = CheckFormatVersion(Load<uint32_t>(at + 8), path); !status.ok()) return status;
+  const auto version = Load<uint32_t>(at + 8);
+  const bool is_extended = version == kExtendedFormatVersion;
+  if (Status status = CheckFormatVersion(version, path); !status.ok() && !is_extended) return status;
   const auto id_bytes = Load<uint32_t>(at + 12);
   if (id_bytes == 0 || id_bytes > kMaxScribeIdBytes)
     return Status::At(Code::kCorrupt, path, 12, "bad scribe id length");
   Identity identity;
+  identity.is_extended = is_extended;
   std::memcpy(identity.cluster_id.data(), at + 16, 16);
   std::memcpy(identity.storage_uuid.data(), at + 32, 16);
   identity.created_millis = Load<uint64_t>(at + 48);

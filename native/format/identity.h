@@ -14,6 +14,9 @@
 namespace scriptorium {
 
 inline constexpr uint32_t kFormatVersion = 2;
+// The version in the identity of a directory that may have values, cuts inside batches and small segments. A build that
+// knows none of these would take them for damage, and offer to cut them off.
+inline constexpr uint32_t kExtendedFormatVersion = 3;
 inline constexpr size_t kIdentityBytes = 128;
 inline constexpr size_t kMaxScribeIdBytes = 64;
 
@@ -27,6 +30,7 @@ struct Identity {
   std::string scribe_id;
   Id128 storage_uuid{};
   uint64_t created_millis = 0;
+  bool is_extended = false;
 };
 
 struct ExpectedIdentity {

@@ -32,10 +32,10 @@ Status DecodeSegmentHeader(const uint8_t* at, const std::string& path, SegmentHe
   header->used_before = table_bytes != 0;
   header->prior_crc = Load<uint32_t>(at + 92);
   header->grown_bytes = Load<uint64_t>(at + 96);
-  const uint64_t next_bytes = header->next_segment_bytes();
+  const uint64_t full_bytes = header->full_bytes();
   const uint32_t alignment = header->alignment;
-  const bool sane = header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= next_bytes &&
-                    next_bytes <= kMaxSegmentBytes && alignment >= kSectorBytes && alignment <= kMaxAlignment &&
+  const bool sane = header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= full_bytes &&
+                    full_bytes <= kMaxSegmentBytes && alignment >= kSectorBytes && alignment <= kMaxAlignment &&
                     (alignment & (alignment - 1)) == 0 &&
                     (table_bytes == 0 || table_bytes == PriorTableBytes(header->segment_bytes));
   return sane ? Status() : invalid();

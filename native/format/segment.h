@@ -27,6 +27,8 @@ inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
 // With a first segment of this size, a whole directory takes less than 1 MiB.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
+// The next one must hold the largest batch, and the state of as many sublogs as the first can begin. Later ones double.
+inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
 inline constexpr char kPrepareName[] = "prepare.tmp";
 
@@ -40,10 +42,10 @@ struct SegmentHeader {
   uint64_t created_millis = 0;
   bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
   uint32_t prior_crc = 0;    // Checksum of the table that tells old data from new in a reused file.
-  uint64_t grown_bytes = 0;  // In a small first segment, the size of the later ones. Otherwise 0.
+  uint64_t grown_bytes = 0;  // In the small segments of a young log, the size that they grow to. Otherwise 0.
 
   bool is_small() const { return grown_bytes != 0; }
-  uint64_t next_segment_bytes() const { return is_small() ? grown_bytes : segment_bytes; }
+  uint64_t full_bytes() const { return is_small() ? grown_bytes : segment_bytes; }
   // New files reserve room for the table, too: positions of blocks must not depend on whether a file is used again.
   uint32_t blocks_begin() const {
     return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + PriorTableBytes(segment_bytes), alignment));

@@ -9,6 +9,7 @@ namespace {
 
 void CheckLog(const Sublog& log) {
   REQUIRE(log.log_start().index <= log.tail().index && log.log_start().term <= log.tail().term);
+  REQUIRE(log.value().size() <= kMaxValueBytes);
   uint64_t previous = 0;
   for (const BatchEntry& entry : log.batches()) {
     REQUIRE(entry.first_index > previous && entry.first_index <= log.tail().index);
@@ -49,6 +50,7 @@ std::vector<uint8_t> Payload(RecordType type, uint64_t sublog, const Sublog& log
   const uint64_t term = Near(input, log.tail().term);
   if (type == RecordType::kHardState) return filled(EncodeHardState({term, {input->Take<uint8_t>()}}));
   if (type == RecordType::kTruncateSuffix) return filled(EncodeTruncateSuffix(index));
+  if (type == RecordType::kValue) return std::vector<uint8_t>(5 * size_t{input->Take<uint8_t>()}, 1);
   if (type != RecordType::kBatch) return filled(EncodeIndexTerm({index, term}));
   const uint32_t count = 1 + input->Take<uint8_t>() % 5;
   std::vector<uint8_t> batch(kBatchHeaderBytes + 4 * size_t{count});
@@ -68,7 +70,8 @@ std::vector<uint8_t> Payload(RecordType type, uint64_t sublog, const Sublog& log
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   constexpr RecordType kTypes[] = {RecordType::kBatch,          RecordType::kBatch,          RecordType::kHardState,
-                                   RecordType::kTruncateSuffix, RecordType::kTruncatePrefix, RecordType::kCommitHint};
+                                   RecordType::kTruncateSuffix, RecordType::kTruncatePrefix, RecordType::kCommitHint,
+                                   RecordType::kValue};
   Input input(data, size);
   LogIndex index;
   for (uint64_t ordinal = 1; !input.empty() && ordinal < 200; ++ordinal) {

@@ -1,6 +1,7 @@
 #include "journal/journal.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/crc32c.h"
 #include "format/witness.h"
@@ -55,7 +56,7 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
                                                JournalListener& listener) {
   Result<LoadedIdentity> loaded = LoadIdentity(outside, options.directory);
   if (!loaded.ok()) return loaded.status();
-  const Identity& identity = loaded.value().identity;
+  Identity& identity = loaded.value().identity;
   if (Status status = CheckIdentity(identity, options.expected, options.directory); !status.ok()) return status;
   Result<std::unique_ptr<DirectoryLock>> lock = outside.Lock(JoinPath(options.directory, kLockName));
   if (!lock.ok()) return lock.status();
@@ -69,8 +70,9 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   recovery.alignment = volume.value().alignment;
   Result<Recovered> recovered = Recover(files, options.directory, identity, recovery);
   if (!recovered.ok()) return recovered.status();
-  if (loaded.value().damaged) {
-    // Replace the damaged identity file. If disk space or memory is lacking, the journal's next opening tries again.
+  const bool is_outdated = options.is_extended && !std::exchange(identity.is_extended, true);
+  if (loaded.value().damaged || is_outdated) {
+    // Replace the identity file. If disk space or memory is lacking, the journal's next opening tries again.
     Status status = RestoreIdentity(files, options.directory, identity);
     if (!status.ok() && !status.is_short()) return status;
   }
@@ -102,9 +104,9 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
   if (driven_by_ == DrivenBy::kNobody) return Status();
   Status status = segments_->Ensure(segment);
   if (status.code() == Code::kNoSpace) {
-    return Status(Code::kNoSpace, options.directory +
-                                      ": the last segment is full and there is no room for another one of " +
-                                      std::to_string(segment_bytes_) + " bytes; free space (" + status.message() + ")");
+    return Status(Code::kNoSpace,
+                  options.directory + ": the last segment is full and there is no room for another one of " +
+                      std::to_string(segments_->SizeOf(segment)) + " bytes; free space (" + status.message() + ")");
   }
   if (status.ok() && commit_->NearEnd()) (void)segments_->Ensure(uint64_t{segment} + 1);
   return status;
@@ -118,8 +120,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       write_mode_(queue.mode),
       blocks_in_flight_(queue.depth),
       driven_by_(options.driven_by),
-      segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes
-                                                : recovered.segments.back().next_segment_bytes()),
+      segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes : recovered.segments.back().full_bytes()),
       lock_(std::move(lock)),
       report_(recovered.report),
       listener_(listener),

@@ -42,6 +42,7 @@ struct FormatOptions {
 struct OpenOptions {
   std::string directory;
   ExpectedIdentity expected;
+  bool is_extended = false;    // Raises the directory to kExtendedFormatVersion, which Apply() needs.
   uint64_t segment_bytes = 0;  // Size of new segments; 0 keeps the size of the newest segment.
   size_t max_block_bytes = 1 << 20;
   size_t max_pending_bytes = 64 << 20;
@@ -123,6 +124,8 @@ class Journal {
 
   // Deletes the files that wait for reuse, in the background, because something else needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
+  // Lets compaction free what it can in the segments that are full now, however much it must copy for that.
+  void Reclaim();
 
   // Call this only if no scrubber thread runs.
   size_t ScrubStep() { return scrubber_.Step(); }
@@ -215,6 +218,7 @@ class Journal {
   std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the WITNESS file.
   std::set<uint64_t> based_;       // Segments that begin with the state of all sublogs.
   uint64_t released_;              // Segments below this number are no longer needed.
+  uint32_t reclaim_below_ = 0;     // See Reclaim().
   std::deque<MovedBatch> moves_;
   std::vector<ReadPlan::Piece> stragglers_;  // Batches that compaction will move. The last one is moved first.
   Counters counters_;

@@ -55,6 +55,12 @@ bool Journal::Compact() {
   return true;
 }
 
+void Journal::Reclaim() {
+  const std::lock_guard lock(mutex_);
+  reclaim_below_ = commit_->durable_end().segment;
+  segments_->Wake();
+}
+
 // Makes the index point to the durable new copies of moved batches. Returns false if no new copy is durable yet.
 bool Journal::SettleMoves() {
   size_t settled = 0;
@@ -79,7 +85,9 @@ uint32_t Journal::FindWorthwhile() const {
   if (based_.empty() || live.empty() || live.begin()->first >= newest) return 0;
   const uint32_t oldest = live.begin()->first;
   if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->SpaceForMoves() ? oldest : 0;
-  const int64_t free_space = static_cast<int64_t>(segment_bytes_) - static_cast<int64_t>(commit_->base_bytes());
+  const auto base_bytes = static_cast<int64_t>(commit_->base_bytes());
+  uint32_t counted = oldest;
+  int64_t freed = 0;
   int64_t best = 0;
   uint32_t last = 0;
   int64_t wanted = 0;
@@ -88,7 +96,8 @@ uint32_t Journal::FindWorthwhile() const {
     wanted += static_cast<int64_t>(at->second);
     // Segments are deleted oldest first. So emptying this one also frees the next ones, if they hold no needed batches.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
-    const int64_t gain = int64_t{next - oldest - 1} * free_space - kWorthWhile * wanted;
+    for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
+    const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;
     if (gain > best) {
       best = gain;
       last = segment;

@@ -84,6 +84,7 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   const auto path = [&](const char* name) { return JoinPath(directory, name); };
   Identity identity = options.identity;
   identity.created_millis = files.NowMillis();
+  identity.is_extended = options.first_segment_bytes != 0;
   if (Status status = files.MakeDirectory(directory); !status.ok()) return status;
   // Check for other files before creating the lock file, to leave a wrong directory unchanged, and again after locking.
   if (auto leftovers = Leftovers(files, directory); !leftovers.ok()) return leftovers.status();

@@ -151,7 +151,7 @@ class Beside final : public FileSystem {
     between_();
     Result<std::unique_ptr<File>> file = disk_.Open(path, mode, direct);
     if (!file.ok()) return file;
-    return std::unique_ptr<File>(new Reading(std::move(file.value()), between_));
+    return std::unique_ptr<File>(new Reading(std::move(file.value()), *this));
   }
   Result<std::vector<std::string>> List(const std::string& directory) override {
     between_();
@@ -169,19 +169,22 @@ class Beside final : public FileSystem {
   uint64_t NowMillis() override { std::abort(); }
 
   int lists = 0;
+  // These bytes of a read are older than the others, so that a block can seem to have a hole, and proof behind it.
+  std::pair<size_t, size_t> older{4096, 8192};
+  std::function<void(std::span<uint8_t> bytes, uint64_t offset)> on_read = [](auto, auto) {};
 
  private:
   struct Reading final : File {
-    Reading(std::unique_ptr<File> file, std::function<void()> between)
-        : file(std::move(file)), between(std::move(between)) {}
-    // The second page is older than the others, so that a block can seem to have a hole, and proof behind it.
+    Reading(std::unique_ptr<File> file, const Beside& beside) : file(std::move(file)), beside(beside) {}
     Result<size_t> ReadAt(uint8_t* to, size_t bytes, uint64_t offset) override {
-      between();
+      beside.between_();
       const Result<size_t> read = file->ReadAt(to, bytes, offset);
-      if (bytes <= 8192) return read;
-      between();
-      CHECK_OK(file->ReadAt(to, 4096, offset).status());
-      CHECK_OK(file->ReadAt(to + 8192, bytes - 8192, offset + 8192).status());
+      if (const auto [begin, end] = beside.older; bytes > end) {
+        beside.between_();
+        if (begin > 0) CHECK_OK(file->ReadAt(to, begin, offset).status());
+        CHECK_OK(file->ReadAt(to + end, bytes - end, offset + end).status());
+      }
+      beside.on_read({to, bytes}, offset);
       return read;
     }
     Status DataSync() override { return file->DataSync(); }
@@ -192,7 +195,7 @@ class Beside final : public FileSystem {
     Status Allocate(uint64_t) override { std::abort(); }
 
     std::unique_ptr<File> file;
-    std::function<void()> between;
+    const Beside& beside;
   };
 
   FileSystem& disk_;
@@ -294,16 +297,50 @@ TEST("a view refuses a damaged block that was durable, and does not take it for 
   CHECK_CODE(JournalView::Open(writer.disk, kDirectory, {}).status(), Code::kCorrupt);
 }
 
-TEST("a value has the bytes that the disk format names") {
-  SublogBase base;
-  base.value = {'h', 'i'};
-  Bytes expected = EncodeSublogBase({});
-  expected.insert(expected.end(), {2, 'h', 'i'});
-  CHECK(EncodeSublogBase(base) == expected);
-  CHECK(DecodeSublogBase(expected).value() == base);
-  LogIndex index;
-  CHECK_OK(index.Replay({RecordType{12}, 7, 1, base.value, 0}, Position{}));
-  CHECK(index.Find(7).value() == base.value);
+TEST("a sector that a view reads while it is written is no damage") {
+  Writer writer(1, WriteMode::kSync);
+  writer.Run(2);
+  const std::string before = writer.Text();
+  const uint32_t block = JournalView::Open(writer.disk, kDirectory, {}).value()->end().offset;
+  CHECK_OK(writer.Append(0, 1, 2500));
+  writer.Flush();
+  // The tear lasts while recovery reads the block again, and while it tries to reconstruct it.
+  Beside beside(writer.disk, [] {});
+  int looks = 0;
+  beside.on_read = [&](std::span<uint8_t> bytes, uint64_t offset) {
+    const uint64_t torn = block + 2000;
+    if (offset == block) ++looks;
+    if (looks <= 2 && offset <= torn && torn < offset + bytes.size()) bytes[torn - offset] ^= 0xff;
+  };
+  CHECK_EQUAL(TextOf(beside), before);
+}
+
+TEST("a segment that is used again while a view reads it is not taken for the end of the log") {
+  for (int point = 0, accesses = 0; point <= accesses; point += static_cast<int>(Stride())) {
+    Writer writer(1, WriteMode::kSync);
+    uint64_t tail = 0;
+    // Blocks of one size, so that new ones begin where old ones did.
+    const auto write_up_to = [&](Position end) {
+      for (Position at{}; at < end; writer.Flush()) {
+        if (tail > 0) CHECK_OK(writer.Apply({{.truncate_through = IndexTerm{tail, 1}}}));
+        CHECK_OK(writer.Append(0, 1, 13000));
+        writer.journal->VisitSublog(0, [&](const Sublog& log) {
+          tail = log.tail().index;
+          at = {log.batches().back().segment, log.batches().back().offset};
+        });
+      }
+    };
+    write_up_to({3, 44 << 10});
+    const uint64_t acknowledged = tail;
+    accesses = 0;
+    Beside beside(writer.disk, [&] {
+      if (++accesses == point) write_up_to({6, 0});
+    });
+    beside.older = {0, 32 << 10};
+    const auto view = JournalView::Open(beside, kDirectory, {});
+    CHECK_OK(view.status());
+    CHECK(view.value()->index().Find(0).tail().index >= acknowledged);
+  }
 }
 
 TEST("S27: on a full disk, batches and values leave room for a truncation, also in a small first segment") {
@@ -316,5 +353,5 @@ TEST("S27: on a full disk, batches and values leave room for a truncation, also 
   writer.Flush();
   CHECK_EQUAL(TextOf(writer.disk), writer.Text());
   writer.disk.SetFull(false);
-  CHECK_OK(writer.Append(0, 1, 100 << 10));
+  CHECK_OK(writer.Append(0, 1, 70 << 10));
 }

@@ -265,7 +265,7 @@ TEST("S02 S04 S05: another format, another cluster, another storage and another 
   };
   const std::string first = JoinPath(kDirectory, SegmentName(1));
   const Bytes segment = healthy.disk->Content(first);
-  for (const uint8_t version : Bytes{1, kFormatVersion + 1}) {
+  for (const uint8_t version : Bytes{1, kExtendedFormatVersion + 1}) {
     healthy.disk->SetContent(path, resealed(Patched(identity, 8, {version})));
     CheckRefused(*healthy.disk, Code::kUnsupportedFormat, "", 0);
     healthy.disk->SetContent(path, identity);

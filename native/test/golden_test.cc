@@ -55,15 +55,33 @@ std::unique_ptr<FaultFileSystem> Build() {
   return disk.AfterRestart();
 }
 
+// Small segments, values in records, footer and base, and a cut inside a batch.
+std::unique_ptr<FaultFileSystem> BuildExtended() {
+  FaultFileSystem disk(2026);
+  FormatOptions format = TinyFormat();
+  format.first_segment_bytes = kMinSegmentBytes;
+  format.segment_bytes = 2 * kMinSegmentBytes;
+  CHECK_OK(Journal::Format(disk, format));
+  Recorder recorder;
+  const auto journal = std::move(Journal::Open(disk, TinyOpen(), recorder).value());
+  Bytes first = MakeBatch(0, 1, 1, 3, 10), second = MakeBatch(0, 1, 3, 1, 36000);
+  const Bytes one{'o', 'n', 'e'}, two{'t', 'w', 'o'};
+  for (const Change& change :
+       {Change{.batch = first, .value = one}, Change{.truncate_from = 3, .value = two}, Change{.batch = second}}) {
+    CHECK_OK(journal->Apply({&change, 1}).status());
+    CHECK(journal->Drive(true));
+  }
+  CHECK_OK(journal->Close());
+  return disk.AfterRestart();
+}
+
 Bytes Golden(const std::string& name) {
   std::ifstream in(kGolden + name, std::ios::binary);
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
-}  // namespace
-
-TEST("the bytes on disk are those of format version 2") {
-  const auto disk = Build();
+// Returns the number of files.
+int Compare(const std::unique_ptr<FaultFileSystem>& disk, const std::string& folder) {
   const char* mode = std::getenv("GOLDEN");
   int files = 0;
   for (const std::string& path : disk->Paths()) {
@@ -72,15 +90,21 @@ TEST("the bytes on disk are those of format version 2") {
     ++files;
     const Bytes bytes = disk->Content(path);
     if (mode != nullptr && std::string(mode) == "write") {
-      std::ofstream out(kGolden + "v2/" + name, std::ios::binary);
+      std::ofstream out(kGolden + folder + name, std::ios::binary);
       out.write(reinterpret_cast<const char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
       continue;
     }
-    const Bytes golden = Golden("v2/" + name);
+    const Bytes golden = Golden(folder + name);
     CHECK_EQUAL(golden.size(), bytes.size());
     for (size_t at = 0; at < bytes.size(); ++at) {
       if (golden[at] != bytes[at]) Fail(__FILE__, __LINE__, name + " differs at offset " + std::to_string(at));
     }
   }
-  CHECK_EQUAL(files, 5);
+  return files;
 }
+
+}  // namespace
+
+TEST("the bytes on disk are those of format version 2") { CHECK_EQUAL(Compare(Build(), "v2/"), 5); }
+
+TEST("the bytes of an embedded log are those of format version 3") { CHECK_EQUAL(Compare(BuildExtended(), "v3/"), 4); }

@@ -20,6 +20,8 @@ void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, Traili
   ++behind->blocks;
   (void)WalkRecords(block, header, [&](const Record& record) {
     if (record.type == RecordType::kHardState) behind->votes = true;
+    if (record.type == RecordType::kValue) behind->values.insert(record.sublog);
+    if (record.type == RecordType::kTruncateSuffix) behind->cuts.insert(record.sublog);
     if (record.type != RecordType::kBatch) return Status();
     Result<BatchHeader> batch = ParseBatchHeader(record.payload);
     if (batch.ok()) NoteBatch(batch.value(), behind);

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <vector>
 
 #include "format/segment.h"
@@ -21,6 +22,8 @@ struct TrailingData {
   uint64_t blocks = 0;
   std::map<uint64_t, Range> lost;  // sublog → range of log indexes that a repair would cut off.
   bool votes = false;              // True if a repair would cut off a saved term or vote.
+  std::set<uint64_t> values;       // Sublogs whose value would go back.
+  std::set<uint64_t> cuts;         // Sublogs that would get entries back which were cut off their tail.
   std::vector<uint64_t> segments;
 };
 

@@ -3,10 +3,28 @@
 #include <algorithm>
 
 namespace scriptorium {
+namespace {
+
+std::map<uint64_t, uint64_t> SmallSizes(const std::vector<SegmentHeader>& existing, uint64_t full_bytes) {
+  std::map<uint64_t, uint64_t> sizes;
+  for (const SegmentHeader& header : existing) {
+    if (header.is_small()) sizes[header.number] = header.segment_bytes;
+  }
+  const SegmentHeader& newest = existing.back();
+  if (!newest.is_small()) return sizes;
+  uint64_t bytes = newest.segment_bytes == kSmallSegmentBytes ? kSecondSegmentBytes : 2 * newest.segment_bytes;
+  for (uint64_t number = newest.number + 1; bytes < full_bytes; bytes *= 2) sizes[number++] = bytes;
+  return sizes;
+}
+
+}  // namespace
 
 SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
                            const std::vector<uint64_t>& dead, std::vector<uint64_t> free_segments)
-    : files_(files), options_(std::move(options)), free_segments_(std::move(free_segments)) {
+    : files_(files),
+      options_(std::move(options)),
+      small_sizes_(SmallSizes(existing, options_.segment_bytes)),
+      free_segments_(std::move(free_segments)) {
   for (const uint64_t free_segment : free_segments_)
     next_new_free_segment_ = std::max(next_new_free_segment_, free_segment + 1);
   for (const uint64_t number : dead) headers_[number] = SegmentHeader();
@@ -19,11 +37,16 @@ Status SegmentStore::Start() {
 
 SegmentStore::~SegmentStore() { Stop(); }
 
+uint64_t SegmentStore::SizeOf(uint64_t number) const {
+  const auto small = small_sizes_.find(number);
+  return small == small_sizes_.end() ? options_.segment_bytes : small->second;
+}
+
 Geometry SegmentStore::GeometryOf(uint64_t number) const {
   std::lock_guard lock(mutex_);
   const auto found = headers_.find(number);
   SegmentHeader header;
-  header.segment_bytes = options_.segment_bytes;
+  header.segment_bytes = SizeOf(number);
   header.alignment = options_.volume.alignment;
   if (found != headers_.end()) header = found->second;
   return {header.blocks_begin(), header.blocks_end(), header.alignment};
@@ -270,7 +293,8 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
   header.storage_uuid = options_.identity.storage_uuid;
   header.number = number;
   header.nonce = files_.RandomNumber();
-  header.segment_bytes = options_.segment_bytes;
+  header.segment_bytes = SizeOf(number);
+  if (small_sizes_.contains(number)) header.grown_bytes = options_.segment_bytes;
   header.alignment = options_.volume.alignment;
   header.created_millis = files_.NowMillis();
   return header;
@@ -281,13 +305,14 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
 // Reserves disk space for one more segment.
 Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
   reserving_ = true;
+  const uint64_t bytes = SizeOf(headers_.rbegin()->first + reserved_.size() + 1);
   std::optional<uint64_t> free_segment;
   if (!free_segments_.empty()) {
     free_segment = free_segments_.back();
     free_segments_.pop_back();
   }
   lock.unlock();
-  const Result<uint64_t> found = Retry([&] { return FindSpace(free_segment); });
+  const Result<uint64_t> found = Retry([&] { return FindSpace(free_segment, bytes); });
   lock.lock();
   if (found.ok()) reserved_.push_back(found.value());
   // After a lack of descriptors or memory, keep the free segment: it can still become a segment later.
@@ -298,9 +323,8 @@ Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
 }
 
 // Returns the number of a free segment that can become a segment: `free_segment`, or else a new file.
-Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment) {
+Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes) {
   const std::string& directory = options_.directory;
-  const uint64_t bytes = options_.segment_bytes;
   const bool direct = options_.volume.direct;
   if (free_segment) {
     const Status status = CheckFreeSegment(files_, directory, *free_segment, bytes, direct);
@@ -440,7 +464,6 @@ void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
 
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   const uint64_t below = released_;
-  const uint64_t too_small = headers_.begin()->second.is_small() ? headers_.begin()->first : 0;
   std::vector<uint64_t> numbers;
   for (auto at = headers_.begin(); at != headers_.end() && at->first < below; at = headers_.erase(at)) {
     numbers.push_back(at->first);
@@ -455,7 +478,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     const std::string kept_name = KeptSegmentName(*number);
     if (std::find(names.value().begin(), names.value().end(), kept_name) != names.value().end()) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, kept_name));
-    } else if (free_segments.size() < free_space && *number != too_small) {
+    } else if (free_segments.size() < free_space && !small_sizes_.contains(*number)) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, FreeSegmentName(*number)));
       free_segments.push_back(*number);
     } else {

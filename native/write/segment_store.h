@@ -56,6 +56,8 @@ class SegmentStore {
   ~SegmentStore();
   Status Start();
 
+  // Returns the size with which a segment is made: less than the full one while the log is young.
+  uint64_t SizeOf(uint64_t number) const;
   // Returns the block range of a segment, which need not exist yet.
   Geometry GeometryOf(uint64_t number) const;
   bool Exists(uint64_t number) const;
@@ -110,7 +112,7 @@ class SegmentStore {
   SegmentHeader NewHeader(uint64_t number);
   Status CheckPresent();
   Status Reserve(std::unique_lock<std::mutex>& lock);
-  Result<uint64_t> FindSpace(std::optional<uint64_t> free_segment);
+  Result<uint64_t> FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes);
   Status Prepare(std::unique_lock<std::mutex>& lock, uint64_t number);
   Status Make(std::unique_lock<std::mutex>& lock, uint64_t number);
   bool Work(std::unique_lock<std::mutex>& lock);
@@ -135,6 +137,7 @@ class SegmentStore {
 
   FileSystem& files_;
   const Options options_;
+  const std::map<uint64_t, uint64_t> small_sizes_;  // By the number of the segment, which need not exist yet.
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   std::map<uint64_t, SegmentHeader> headers_;

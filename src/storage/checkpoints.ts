@@ -7,13 +7,15 @@ import { ScriptoriumError } from '../base/errors.ts';
 import { integer } from '../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
+import type { CheckpointRoom } from './checkpoint-room.ts';
 import { type Change, type DamagedRange, type SublogState, TERM } from './journal-types.ts';
 
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
 /** Appends to other logs wait behind at most one such batch. */
 const BATCH_BYTES = 256 * 1024;
-/** The value: u64 number of the last piece, u64 bytes of all pieces. */
-const VALUE_BYTES = 16;
+/** The value: u8 version, u64 number of the last piece, u64 bytes of all pieces. */
+const VALUE_BYTES = 17;
+const VERSION = 1;
 
 export const LOG_NUMBER = integer(0, FIRST_HIDDEN_SUBLOG - 1);
 export const checkpointSublog = (sublog: number): number => FIRST_HIDDEN_SUBLOG + sublog;
@@ -39,13 +41,13 @@ export function storedCheckpoint({
   value,
 }: Pick<SublogState, 'logStart' | 'value'>): StoredCheckpoint | null {
   if (value === undefined) return null;
-  if (value.length !== VALUE_BYTES)
+  if (value.length !== VALUE_BYTES || value[0] !== VERSION)
     throw new ScriptoriumError(
       'UNSUPPORTED_FORMAT',
       'a checkpoint is described in a way that this build does not know',
     );
   const field = (offset: number): number => Number(Buffer.from(value).readBigUInt64LE(offset));
-  return { firstPiece: logStart.index + 1, lastPiece: field(0), bytes: field(8) };
+  return { firstPiece: logStart.index + 1, lastPiece: field(1), bytes: field(9) };
 }
 
 export const dropThrough = (sublog: number, index: number): Change => ({
@@ -56,8 +58,9 @@ export const dropThrough = (sublog: number, index: number): Change => ({
 /** The change to a hidden log that makes `checkpoint` the valid one, and drops the one before. */
 export function switchTo(hidden: number, checkpoint: StoredCheckpoint): Change {
   const value = Buffer.alloc(VALUE_BYTES);
-  value.writeBigUInt64LE(BigInt(checkpoint.lastPiece), 0);
-  value.writeBigUInt64LE(BigInt(checkpoint.bytes), 8);
+  value[0] = VERSION;
+  value.writeBigUInt64LE(BigInt(checkpoint.lastPiece), 1);
+  value.writeBigUInt64LE(BigInt(checkpoint.bytes), 9);
   return { ...dropThrough(hidden, checkpoint.firstPiece - 1), value };
 }
 
@@ -72,15 +75,18 @@ export async function writePieces(
   hidden: number,
   firstPiece: number,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  room: CheckpointRoom,
   write: (batch: Uint8Array) => Promise<void>,
 ): Promise<StoredCheckpoint> {
   const stage = new BatchStage();
   let lastPiece = firstPiece - 1;
   let bytes = 0;
+  let writtenBytes = 0;
   let written = Promise.resolve();
   const writeStage = async (): Promise<void> => {
-    await written;
+    await Promise.all([written, room.check(writtenBytes)]);
     stage.close();
+    writtenBytes += stage.byteLength;
     written = write(stage.bytes.subarray(0, stage.byteLength));
     written.catch(() => {}); // It is awaited later, unless `pieces` throws first.
     stage.clear();

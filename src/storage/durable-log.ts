@@ -3,6 +3,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
+import { CheckpointRoom } from './checkpoint-room.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './checkpoints.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
@@ -52,16 +53,18 @@ export class DurableLog extends Sublog {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
+  readonly #room: CheckpointRoom;
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(journal: Journal, commit: TickCommit, sublogs: Map<number, Sublog>) {
+  private constructor(journal: Journal, commit: TickCommit, room: CheckpointRoom, sublogs: Map<number, Sublog>) {
     const logLimit = new LogCountLimit(journal.sublogs());
-    super(0, journal, commit, logLimit);
+    super(0, journal, commit, logLimit, room);
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
+    this.#room = room;
     this.#sublogs = sublogs.set(0, this);
   }
 
@@ -79,6 +82,7 @@ export class DurableLog extends Sublog {
     const journalOptions: JournalOptions = {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
+      isExtended: true,
       // Twice the user's limit leaves room for headers, which the journal also counts as bytes waiting for the disk.
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
@@ -92,7 +96,9 @@ export class DurableLog extends Sublog {
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     const hidden = journal.sublogs().filter(isHidden);
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
-    return new DurableLog(journal, commit, sublogs);
+    const room = new CheckpointRoom(journal, options.directory);
+    if (hidden.length > 0) await room.resume();
+    return new DurableLog(journal, commit, room, sublogs);
   }
 
   /**
@@ -117,7 +123,7 @@ export class DurableLog extends Sublog {
     const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
     checkArgument('number', number, LOG_NUMBER);
-    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit);
+    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#room);
     this.#sublogs.set(number, sublog);
     return sublog;
   }

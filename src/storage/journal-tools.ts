@@ -3,7 +3,7 @@
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import { ScriptoriumError } from '../base/errors.ts';
-import { asUserSees, checkpointSublog, isHidden, storedCheckpoint } from './checkpoints.ts';
+import { asUserSees, checkpointSublog, isHidden, storedCheckpoint, visibleLogs } from './checkpoints.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -47,23 +47,31 @@ export function inspectDirectory(directory: string, maxBlocks = 100): Promise<In
   return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
 }
 
+const NO_ENTRY = { index: 0, term: 0 };
+
 function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
-  const checkpoints = new Map(
-    logs.filter(({ sublog }) => isHidden(sublog)).map((log) => [log.sublog, storedCheckpoint(log)]),
-  );
-  return logs
-    .filter(({ sublog }) => !isHidden(sublog))
-    .map(({ value, ...log }) => {
-      const checkpoint = checkpoints.get(checkpointSublog(log.sublog));
-      return checkpoint ? { ...log, checkpointBytes: checkpoint.bytes } : log;
-    });
+  const byNumber = new Map(logs.map((log) => [log.sublog, log]));
+  return visibleLogs([...byNumber.keys()]).map((sublog) => {
+    const { logStart = NO_ENTRY, tail = NO_ENTRY, bytes = 0 } = byNumber.get(sublog) ?? {};
+    const hidden = byNumber.get(checkpointSublog(sublog));
+    const checkpoint = hidden && storedCheckpoint(hidden);
+    return { sublog, logStart, tail, bytes, ...(checkpoint && { checkpointBytes: checkpoint.bytes }) };
+  });
 }
 
-const toCut = ({ keeps, loses, ...place }: Cut): Cut => ({
-  ...place,
-  keeps: keeps.filter(({ sublog }) => !isHidden(sublog)),
-  loses: { ...loses, batches: loses.batches.map(asUserSees) },
-});
+function toCut({ keeps, loses, ...place }: Cut): Cut {
+  const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
+  // A checkpoint is also lost if all its pieces stay, and only the value that made it valid goes.
+  const unswitched = loses.values
+    .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
+    .map((sublog) => ({ sublog, from: 0, to: 0 }));
+  const batches = [...loses.batches, ...unswitched].map(asUserSees);
+  return {
+    ...place,
+    keeps: keeps.filter(({ sublog }) => !isHidden(sublog)),
+    loses: { ...loses, batches, values: visible(loses.values), cuts: visible(loses.cuts) },
+  };
+}
 
 function toReport({ failure, ...native }: NativeInspection): InspectReport {
   const found = { ...native, logs: toLogs(native.logs), damage: native.damage.map(asUserSees) };

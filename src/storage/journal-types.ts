@@ -86,7 +86,7 @@ export interface DurableLogOptions extends WriteOptions {
    */
   readonly create?: boolean;
   /**
-   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. The very first has less than 1 MiB.
+   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. The first few are smaller.
    * @defaultValue the size that was used last; 64 MiB in a new log
    */
   readonly segmentBytes?: number;
@@ -133,6 +133,8 @@ export interface DurableLogOptions extends WriteOptions {
 export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxPendingBytes'> {
   /** Expected identity of the journal. Opening rejects with WRONG_IDENTITY if the journal has a different identity. */
   readonly identity?: Partial<JournalIdentity>;
+  /** Raise the directory to the format that `apply` needs. Default false. */
+  readonly isExtended?: boolean;
   /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
   readonly maxPendingBytes?: number;
   /** Called when all records up to number `ticket` are durable. `micros`: duration of the newest disk write. */

@@ -206,6 +206,11 @@ export class Journal {
     calling(() => this.#native.giveUpFreeSegments());
   }
 
+  /** Frees in the background what it can in the segments that are full now, however much it must copy for that. */
+  reclaim(): void {
+    calling(() => this.#native.reclaim());
+  }
+
   /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */
   flush(): void {
     calling(() => this.#native.flush());

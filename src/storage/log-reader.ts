@@ -37,7 +37,7 @@ export interface LogEntry {
  * IO_ERROR, CLOSED, or RANGE_GONE if a newer checkpoint has replaced this one.
  */
 export interface Checkpoint extends AsyncIterable<Uint8Array> {
-  /** The last entry that it stands for. The log goes on with the next. */
+  /** The last entry that it stands for. Read on `from` the next: if a newer checkpoint has dropped that, you are told. */
   readonly index: number;
   /** Size of all pieces together. */
   readonly byteLength: number;

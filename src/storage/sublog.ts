@@ -1,11 +1,12 @@
 /** Changes one numbered log of a directory, and follows it. */
 import { types } from 'node:util';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import { checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
+import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
+import type { CheckpointRoom } from './checkpoint-room.ts';
 import {
   checkpointSublog,
   dropThrough,
@@ -43,6 +44,16 @@ export interface AppendOptions extends ValueOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Options of `saveCheckpoint`. */
+export interface CheckpointOptions {
+  /**
+   * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the log goes on after
+   * that index. No append may be under way, or be made meanwhile.
+   * @defaultValue false
+   */
+  readonly skipAhead?: boolean;
+}
+
 /** Options of `follow`. */
 export interface FollowOptions {
   /**
@@ -68,6 +79,7 @@ const PIECES = rule(
 );
 const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
 const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
+const checkCheckpointOptions = optionsCheck<CheckpointOptions>({ skipAhead: BOOLEAN });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
 
@@ -139,6 +151,7 @@ export class Sublog extends LogReader {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
+  readonly #room: CheckpointRoom;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /** For each cut that is not durable yet, oldest first: the last index that it and all later cuts have left. */
@@ -148,13 +161,14 @@ export class Sublog extends LogReader {
   #isSavingCheckpoint = false;
 
   /** @internal */
-  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
+  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit, room: CheckpointRoom) {
     const log = new LogState(journal, sublog);
     super(log);
     this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
+    this.#room = room;
     this.#durableFirstIndex = log.firstIndex;
     this.#appender = {
       sublog,
@@ -202,11 +216,12 @@ export class Sublog extends LogReader {
     for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.length;
     if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
     this.#takePlace();
+    const count = entries.length; // The caller may reuse the array at once.
     const last = await orAborted(
       this.#commit.appendBatch(this.#appender, entries, bytes, this.#attach(options)),
       options?.signal,
     );
-    return last - entries.length + 1;
+    return last - count + 1;
   }
 
   /**
@@ -306,46 +321,63 @@ export class Sublog extends LogReader {
   /**
    * Streams `pieces`, the state after the entry `index`, to the disk while appends go on. Then it replaces the former
    * checkpoint and drops the entries through `index` in one atomic step, and resolves when that is durable. The pieces are read
-   * back as they were given, but one above 1 MiB in parts. A log without entries takes any higher `index`, and goes on after it.
+   * back as they were given, but one above 1 MiB in parts.
    * @example await log.saveCheckpoint(log.lastIndex, [Buffer.from('3 orders')]);
    * @throws What `pieces` throws; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if that entry is cut off or the next
    * one dropped; OVERLOADED while this log saves another; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  async saveCheckpoint(index: number, pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
+  async saveCheckpoint(
+    index: number,
+    pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    options: CheckpointOptions = {},
+  ): Promise<void> {
     checkArgument('index', index, LAST_DROPPED);
     checkArgument('pieces', pieces, PIECES);
+    checkCheckpointOptions(options);
     if (this.#isSavingCheckpoint)
       throw new ScriptoriumError('OVERLOADED', 'this log is saving another checkpoint; await that first');
-    const cuts = new CutWatch(this.#log);
     const hidden = checkpointSublog(this.#log.sublog);
-    this.#checkCheckpoint(index, cuts);
+    const check = this.#checkpointCheck(index, options);
+    check();
     this.#takePlace();
     this.#logLimit.take(hidden);
     this.#isSavingCheckpoint = true;
     try {
-      const stored = await writePieces(hidden, this.#journal.sublog(hidden).tail.index + 1, pieces, (batch) => {
-        this.#checkCheckpoint(index, cuts);
-        return this.#commit.apply([{ sublog: hidden, batch }]);
-      });
-      this.#checkCheckpoint(index, cuts);
+      const stored = await writePieces(
+        hidden,
+        this.#journal.sublog(hidden).tail.index + 1,
+        pieces,
+        this.#room,
+        (batch) => {
+          check();
+          return this.#commit.apply([{ sublog: hidden, batch }]);
+        },
+      );
+      check();
       await this.#dropThrough(index, stored);
     } catch (error) {
       void discardUnfinished(this.#journal, this.#commit, hidden);
+      if (isScriptoriumError(error) && error.code === 'NO_SPACE' && this.#commit.refusal === null)
+        this.#journal.reclaim();
       throw error;
     } finally {
       this.#isSavingCheckpoint = false;
     }
   }
 
-  #checkCheckpoint(index: number, cuts: CutWatch): void {
-    const { firstIndex, lastIndex } = this.#log;
-    cuts.catchUp(index);
-    if (index > lastIndex && this.#appender.nextIndex > firstIndex) throw beyondTail(index, lastIndex);
-    if (index < firstIndex - 1)
-      throw new ScriptoriumError(
-        'RANGE_GONE',
-        `a checkpoint at ${index} would leave a gap: the log begins with ${firstIndex}`,
-      );
+  /** Returns a function that throws unless a checkpoint that begins now may still stand for the entries through `index`. */
+  #checkpointCheck(index: number, { skipAhead = false }: CheckpointOptions): () => void {
+    const log = this.#log;
+    const { lastIndex } = log;
+    const cuts = new CutWatch(log);
+    return () => {
+      cuts.catchUp(index);
+      const maySkip = skipAhead && this.#appender.nextIndex === lastIndex + 1;
+      if (index > lastIndex && !maySkip) throw beyondTail(index, lastIndex);
+      if (index >= log.firstIndex - 1) return;
+      const message = `a checkpoint at ${index} would leave a gap: the log begins with ${log.firstIndex}`;
+      throw new ScriptoriumError('RANGE_GONE', message);
+    };
   }
 
   #dropThrough(index: number, checkpoint?: StoredCheckpoint): Promise<void> {

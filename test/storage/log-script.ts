@@ -61,8 +61,11 @@ export class LogScript {
   #saveCheckpoint(step: number, log?: Sublog): Promise<void> | undefined {
     const pieces = [Buffer.alloc(PIECE_BYTES, step), Buffer.from(String(step))];
     this.#checkpoint = digest(pieces);
-    this.#firstIndex += this.#entries.splice(0, this.#entries.length - 1).length;
-    return log?.saveCheckpoint(this.#firstIndex - 1, pieces);
+    const skipAhead = step % 3 === 0;
+    const dropped = this.#entries.length + (skipAhead ? 5 : -1);
+    this.#entries.splice(0, dropped);
+    this.#firstIndex += dropped;
+    return log?.saveCheckpoint(this.#firstIndex - 1, pieces, { skipAhead });
   }
 
   #note(): void {

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import type { ScriptoriumError } from '../../src/base/errors.ts';
 import { DurableLog } from '../../src/storage/durable-log.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { mount, mountMemory } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { formattedDirectory, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 
@@ -169,6 +170,29 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
   await log.close();
 });
 
+for (const restarts of [false, true]) {
+  test(`S27: a checkpoint that is too large for the disk gives its space back${restarts ? ' after a restart' : ''}`, {
+    timeout: 60_000,
+  }, async (context) => {
+    const directory = smallDisk(context, 9);
+    if (directory === null) return;
+    const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true };
+    const pieces = (count: number): Uint8Array[] => Array(count).fill(Buffer.alloc(MEBIBYTE, count));
+    await using first = await DurableLog.open(options);
+    await first.saveCheckpoint(0, pieces(30));
+    await assert.rejects(first.saveCheckpoint(0, pieces(200)), noSpace);
+    if (restarts) await first.close();
+    await using log = restarts ? await DurableLog.open(options) : first;
+    await log.append(Buffer.from('appends go on'));
+    while (log.stats().segments > 4 || log.stats().freeSegments < 2)
+      await setTimeout(5, null, { signal: context.signal });
+    let kept = 0;
+    for await (const piece of log.checkpoint ?? []) kept += Number(piece[0] === 30);
+    assert.equal(kept, 30);
+    await log.saveCheckpoint(1, pieces(20));
+  });
+}
+
 test('S27: more than a segment holds is taken as a whole, or not at all if the disk has no room for it', async (context) => {
   const directory = smallDisk(context, 1);
   if (directory === null) return;
@@ -186,8 +210,10 @@ test('S27: more than a segment holds is taken as a whole, or not at all if the d
   await open.journal.close();
 });
 
-test('S33: a read-only file system is refused by name, and can still be inspected', async (context) => {
-  const directory = await formattedDirectory();
+test('S33: a read-only file system is refused by name, and can still be inspected and read', async (context) => {
+  const directory = temporaryDirectory();
+  await using log = await DurableLog.open({ directory, create: true });
+  await Promise.all([log.append(Buffer.from('a')), log.close()]);
   if (!mount(context, directory, '--bind', directory)) return;
   execFileSync('mount', ['-o', 'remount,ro,bind', directory]);
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {
@@ -196,4 +222,6 @@ test('S33: a read-only file system is refused by name, and can still be inspecte
     return true;
   });
   assert.equal((await inspectDirectory(directory)).verdict, 'clean');
+  await using view = await DurableLog.openReadOnly({ directory });
+  assert.equal((await view.get(1))?.length, 1);
 });

@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import {
   type DamagedRange,
   DurableLog,
@@ -17,11 +18,15 @@ import {
   planRepair,
   repairDirectory,
 } from '../../src/journal.ts';
+import { Journal } from '../../src/storage/journal.ts';
+import { readForwards } from '../../src/storage/log-reader.ts';
+import { CutWatch, LogState } from '../../src/storage/log-state.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 import { contentOf, LogScript } from './log-script.ts';
-import { formattedDirectory, SEGMENT_BYTES, TestJournal } from './temporary.ts';
+import { formattedDirectory, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const MEBIBYTE = 1 << 20;
 const FIRST_SEGMENT = 'segment-0000000000000001.log';
@@ -51,9 +56,9 @@ function damage(directory: string, word: string, offset = 0): void {
   writeFileSync(join(directory, FIRST_SEGMENT), file);
 }
 
-test('a new log makes its parents, takes at most 1 MiB, and grows into the segments that it was made for', async () => {
+test('a new log makes its parents, takes at most 1 MiB, and grows in steps into the segments that it was made for', async () => {
   const directory = join(temporaryDirectory(), 'a', 'b', 'log');
-  await (await open(directory)).close();
+  await (await open(directory, { segmentBytes: 48 * MEBIBYTE })).close();
   await using log = await DurableLog.open({ directory });
   const taken = ['.', ...readdirSync(directory)].reduce(
     (sum, name) => sum + statSync(join(directory, name)).blocks * 512,
@@ -61,7 +66,15 @@ test('a new log makes its parents, takes at most 1 MiB, and grows into the segme
   );
   assert.ok(taken <= MEBIBYTE, `${taken} bytes`);
   await log.appendBatch(Array(3).fill(Buffer.alloc(MEBIBYTE)), { value: bytes('first') });
-  assert.equal(statSync(join(directory, 'segment-0000000000000002.log')).size, SEGMENT_BYTES);
+  await log.close();
+  await using again = await DurableLog.open({ directory });
+  for (let count = 0; count < 22; count += 1) await again.append(Buffer.alloc(MEBIBYTE));
+  await again.close();
+  const sizes = readdirSync(directory)
+    .filter((name) => name.startsWith('segment'))
+    .map((name) => statSync(join(directory, name)).size / MEBIBYTE);
+  assert.deepEqual(sizes.slice(-3), [8, 16, 32]);
+  assert.ok(again.stats().blockBytes < 23 * MEBIBYTE, 'compaction does not take small segments for nearly empty ones');
   await assert.rejects(open(join(directory, 'IDENTITY', 'a', 'log')), { code: 'BAD_OPTION' });
 });
 
@@ -138,6 +151,70 @@ test('a reader that has passed a cut is told, and one that has not never sees wh
   await assert.rejects(log.truncateSuffix(7), { code: 'BEYOND_TAIL' });
   await assert.rejects(log.read({ reverse: true, from: 1 }).next(), { code: 'RANGE_GONE' });
   assert.equal(await joined(log.read()), 'bXYZ');
+});
+
+test('a read outlives a cut that takes its segment away, and yields nothing that the log does not yet call durable', async () => {
+  const state = { logStart: { index: 0, term: 0 }, tail: { index: 3, term: 1 } };
+  const read = async (): Promise<Uint8Array> => {
+    if (log.lastIndex < 3) return makeBatch({ firstIndex: 1, count: 3 });
+    log.cut(2);
+    throw new ScriptoriumError('RANGE_GONE', 'index 3 is gone');
+  };
+  const log: LogState = new LogState({ sublog: () => state, read, readThrough: read }, 0);
+  const following = { isOver: () => false, changed: () => Promise.reject(new Error('waits')) };
+  const entries = readForwards(log, new CutWatch(log), 1, 9, following);
+  assert.equal((await entries.next()).value?.index, 1);
+  await assert.rejects(entries.next(), /waits/);
+});
+
+test('a batch tells its first index although its array is reused, and a follower that is reading ends with the log', async () => {
+  await using log = await open(undefined, { windowBytes: 0 });
+  const entries = letters('abc');
+  const first = log.appendBatch(entries);
+  entries.length = 0;
+  assert.equal(await first, 1);
+  await Promise.all([...Array.from({ length: 50 }, () => all(log.follow())), log.close()]);
+});
+
+test('a checkpoint is described in the bytes of version 1, and an older directory is raised to format 3', async () => {
+  const golden = readFileSync(join(ROOT, 'test/golden/disk/checkpoint-v1.hex'), 'utf8').trim();
+  const directory = temporaryDirectory();
+  await Journal.format({ directory, identity: { scribeId: 'durable-log' }, segmentBytes: SEGMENT_BYTES });
+  await using log = await open(directory);
+  assert.equal(readFileSync(join(directory, 'IDENTITY')).readUInt32LE(8), 3);
+  await log.saveCheckpoint(0, [bytes('two'), bytes('pieces')]);
+  await log.close();
+  const { journal } = await TestJournal.open(directory);
+  const value = Buffer.from(journal.sublog(2 ** 52).value!);
+  assert.equal(value.toString('hex'), golden);
+  journal.apply({ sublog: 2 ** 52, value: value.fill(2, 0, 1) });
+  await journal.close();
+  await using later = await open(directory);
+  assert.throws(() => later.checkpoint, { code: 'UNSUPPORTED_FORMAT' });
+});
+
+test('inspection lists a log that has only a checkpoint, also when its first segment is gone', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.sublog(5).saveCheckpoint(0, []);
+  await log.append(Buffer.alloc(MEBIBYTE));
+  while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('a'));
+  await log.close();
+  const { logs } = await inspectDirectory(directory);
+  assert.deepEqual([logs[1]?.sublog, logs[1]?.checkpointBytes], [5, 0]);
+});
+
+test('the plan of a repair names the values, cuts and checkpoints that it undoes', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.appendBatch(letters('abc'));
+  await log.sublog(1).setValue(bytes('a vote'));
+  await log.truncateSuffix(2);
+  await log.sublog(2).saveCheckpoint(0, []);
+  await log.close();
+  damage(directory, 'a vote');
+  const { values, cuts, batches } = (await planRepair(directory)).cut!.loses;
+  assert.deepEqual([values, cuts, batches.map((it) => [it.sublog, it.inCheckpoint])], [[1], [0], [[2, true]]]);
 });
 
 test('a repeated truncatePrefix does not resolve before the first is durable', async () => {
@@ -246,8 +323,18 @@ test('a checkpoint that fails changes nothing, and none leaves a gap before the 
   assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished checkpoint keeps its space');
   await using again = await open(directory);
   assert.deepEqual([await checkpointOf(again), await joined(again.read())], ['old', 'bX']);
-  // As a Raft follower installs a snapshot.
-  await Promise.all([again.truncateSuffix(2), again.saveCheckpoint(100, [bytes('new')])]);
+  // As a Raft follower installs a snapshot: it keeps what it has acknowledged until that is whole.
+  const skipAhead = true;
+  await assert.rejects(
+    again.saveCheckpoint(
+      4,
+      interrupted(() => again.append(bytes('y'))),
+      { skipAhead },
+    ),
+    { code: 'BEYOND_TAIL' },
+  );
+  assert.equal(await joined(again.read()), 'bXy');
+  await again.saveCheckpoint(100, [bytes('new')], { skipAhead });
   assert.deepEqual([await checkpointOf(again), await again.append(bytes('z'))], ['new', 101]);
 });
 

@@ -69,6 +69,7 @@ export interface NativeJournal {
   apply(...changes: Change[]): number;
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
   giveUpFreeSegments(): void;
+  reclaim(): void;
   repair(batch: Uint8Array): number;
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;

@@ -166,6 +166,10 @@ export interface Cut extends CutPlace {
     readonly batches: readonly Omit<DamagedRange, 'segment' | 'offset'>[];
     /** True if the lost data includes a record of the scribe's term or vote. */
     readonly votes: boolean;
+    /** Logs whose value goes back to an earlier one. */
+    readonly values: readonly number[];
+    /** Logs in which a cut of the tail is undone, so that its entries may come back. */
+    readonly cuts: readonly number[];
     /** Names of the journal files from which a repair would remove data. */
     readonly segments: readonly string[];
   };

@@ -35,16 +35,26 @@ function describeLoss({ loses }: Cut): string {
   const batches = loses.batches.map(({ sublog, from, to, inCheckpoint }) =>
     inCheckpoint ? `a checkpoint of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
   );
-  const found = [...batches, ...(loses.votes ? ['a term or vote'] : [])];
+  const found = [
+    ...batches,
+    ...loses.values.map((sublog) => `a value of sublog ${sublog}`),
+    ...loses.cuts.map((sublog) => `a cut of the tail of sublog ${sublog}`),
+    ...(loses.votes ? ['a term or vote'] : []),
+  ];
   const read = found.length === 0 ? 'nothing of it can be read' : `of it can be read: ${found.join(', ')}`;
   return `${loses.bytes} bytes in ${loses.segments.join(', ')}; ${read}`;
 }
 
 function advise(plan: RepairPlan): string {
+  const isOnlyCopy = plan.identity?.scribeId === DURABLE_LOG_OWNER;
   if (plan.verdict !== 'refused') {
+    if (plan.damage.length > 0 && isOnlyCopy)
+      return 'it opens, but cannot read what is damaged: drop that, or restore a backup';
     if (plan.damage.length > 0) return 'it opens; the damaged batches can only come from elsewhere, while it is open';
     return plan.headers.length > 0 ? 'it opens; a header can be restored' : 'nothing: it opens by itself';
   }
+  if (isOnlyCopy)
+    return `restore a backup${plan.cut === null ? '' : ', or cut: that undoes what may have been acknowledged'}`;
   if (plan.cut === null) return 'nothing here: use a new directory; a cluster of scribes has the entries elsewhere';
   return 'a scribe of a cluster is better replaced by a new one: after a cut, only `unsafe-recover` takes its directory';
 }

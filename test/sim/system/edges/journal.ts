@@ -81,7 +81,7 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
+class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'> {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;
