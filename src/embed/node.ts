@@ -26,6 +26,7 @@ import type { AdminHandlerOptions, HttpHandler, MetricsRegistry, StreamsHandlerO
 import { LeaderTask } from './leader-task.ts';
 import type { NodeThread } from './node-thread.ts';
 import type { NodeStatus } from './requests.ts';
+import { untilReady } from './until-ready.ts';
 
 /** The events of an embedded node, with the arguments of their listeners. */
 export interface NodeEvents {
@@ -57,7 +58,6 @@ export interface StopOptions {
   readonly drainMillis?: number;
 }
 
-const READY_MILLIS = 60_000;
 const DRAIN_MILLIS = 5000;
 const NO_OPTIONS = {};
 const checkTaskOptions = optionsCheck<WhileLeaderOptions>({ signal: SIGNAL });
@@ -149,20 +149,22 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Resolves when the cluster has formed and has a leader, and this node has caught up. The default deadline is 60 s.
+   * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it waits
+   * as long as that takes, and warns after 10 s, and then each minute, of what is missing.
    * @example await node.ready({ deadlineMillis: 30_000 });
    * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
-    const { signal, deadlineMillis = READY_MILLIS } = options;
+    const { signal, deadlineMillis } = options;
     // A stop does not wait for peers that may never come.
     const own = new AbortController();
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
     if (signal?.aborted === true) abort();
+    const ask = (millis: number) => this.#thread.request('ready', null, { signal: own.signal, deadlineMillis: millis });
     try {
-      await this.#thread.request('ready', null, { signal: own.signal, deadlineMillis });
+      await (deadlineMillis === undefined ? untilReady(ask, own.signal, this.#log) : ask(deadlineMillis));
     } catch (error) {
       const isStopped = own.signal.aborted && signal?.aborted !== true;
       throw isStopped ? new ScriptoriumError('CLOSED', this.#whyStopped) : error;

@@ -15,6 +15,7 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'cli/logger.ts': ['it marks a gap in the log itself'],
   'cli/options/server-options.ts': Array(3).fill('the operator has chosen it'),
   'embed/node.ts': ['the node ends', 'the node ends', 'silent-server'],
+  'embed/until-ready.ts': ['the status has it as `notReady`'],
   'net/late-addresses.ts': ['silent-server'],
   'net/links/links.ts': ['refused-certificate', 'faulty-peer'],
   'net/tls/credentials.ts': ['refused-certificate'],

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel } from 'node:worker_threads';
+import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
 import { EMPTY_VIEW } from '../../../src/embed/channel/view.ts';
@@ -70,6 +71,19 @@ test('a stop does not wait for `ready`', async (context) => {
   await node.stop(LONG_DRAIN);
   assert.deepEqual(events, ['stopped']);
   await refused;
+});
+
+test('`ready` outwaits late peers and says so, unless it has a deadline or time mends nothing', async (context) => {
+  const { node, thread, events } = open(context);
+  const codes: ErrorCode[] = ['NO_QUORUM', 'HALTED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM'];
+  context.mock.method(thread, 'request', async () => {
+    const code = codes.shift();
+    if (code !== undefined) throw new ScriptoriumError(code, 'not yet');
+  });
+  await assert.rejects(node.ready({ deadlineMillis: 1 }), { code: 'NO_QUORUM' });
+  await assert.rejects(node.ready(), { code: 'HALTED' });
+  await node.ready();
+  assert.deepEqual(events, Array(2).fill('ready() still waits'));
 });
 
 test('`ready` says why the node has failed', async (context) => {

@@ -91,7 +91,7 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
   for (const address of peers.slice(1)) await startAt(address);
   assert.equal(await early, 1);
   await members;
-  for (const each of running.keys()) await each.ready();
+  for (const each of running.keys()) await each.ready(LONG_DEADLINE);
   assert.deepEqual(
     node.members,
     peers.map((address) => ({ address, isVoter: true })),
