@@ -63,7 +63,7 @@ const app = await Application.bootstrap(
     useFirstParagraphOfCommentAsSummary: true,
     groupOrder: ['Functions', 'Classes', 'Variables', 'Constructors', 'Methods', '*'],
     sort: ['static-first', 'required-first', 'alphabetical'],
-    navigation: { includeFolders: false },
+    navigation: { includeFolders: false, includeGroups: true },
   },
   [],
 );
@@ -82,6 +82,11 @@ const project = app.converter.convert(
     sourceFile: program.getSourceFile(join(ROOT, types)),
   })),
 );
+
+// An example is indented below its tag, and TypeDoc trims only its first line.
+for (const { comment } of Object.values(project.reflections))
+  for (const part of comment?.getTags('@example').flatMap(({ content }) => content) ?? [])
+    part.text = part.text.replaceAll(/^ {2}/gm, '');
 
 app.validate(project);
 for (const item of project.children.flatMap(({ children }) => children))

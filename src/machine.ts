@@ -1,5 +1,5 @@
 /**
- * State machines: `defineMachine` for those of plain data and functions, and the byte contract that lies beneath it.
+ * State machines: {@link defineMachine} for those of plain data and functions, and the byte contract that lies beneath it.
  * @packageDocumentation
  */
 

@@ -14,7 +14,7 @@ export interface HttpHandler {
 export interface HttpRequest {
   /** By their names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>;
-  /** What the server gave to the handler, with all that middleware has added, such as a session. */
+  /** What the server gave to the handler, with all that middleware has added, such as a session. Cast it to your server's type. */
   readonly raw: IncomingMessage | Request;
 }
 
