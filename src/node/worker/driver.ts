@@ -437,7 +437,7 @@ const ALARMS: Record<Alarm['kind'], string> = {
   'disk-went-back':
     'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted, replace it',
   'unknown-disk':
-    'this scribe came with another storage uuid than the configuration names; it is not counted; `members replace` lets it in',
+    'this scribe came with another storage uuid than the configuration names; it is not counted; one with peers asks for its place by itself, and `members replace` lets any other in',
   'far-term':
     'this scribe reports a term far above those of the others, so it takes no part; if that does not change, replace it',
   'lacks-committed':
