@@ -306,11 +306,11 @@ TEST("a sector that a view reads while it is written is no damage") {
   writer.Flush();
   // The tear lasts while recovery reads the block again, and while it tries to reconstruct it.
   Beside beside(writer.disk, [] {});
-  int looks = 0;
+  int rereads = 0;
   beside.on_read = [&](std::span<uint8_t> bytes, uint64_t offset) {
     const uint64_t torn = block + 2000;
-    if (offset == block) ++looks;
-    if (looks <= 2 && offset <= torn && torn < offset + bytes.size()) bytes[torn - offset] ^= 0xff;
+    if (offset == block) ++rereads;
+    if (rereads <= 2 && offset <= torn && torn < offset + bytes.size()) bytes[torn - offset] ^= 0xff;
   };
   CHECK_EQUAL(TextOf(beside), before);
 }

@@ -7,7 +7,6 @@ import { ScriptoriumError } from '../base/errors.ts';
 import { integer } from '../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
-import type { CheckpointRoom } from './checkpoint-room.ts';
 import { type Change, type DamagedRange, type SublogState, TERM } from './journal-types.ts';
 
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
@@ -75,7 +74,7 @@ export async function writePieces(
   hidden: number,
   firstPiece: number,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  room: CheckpointRoom,
+  headroom: { check(writtenBytes: number): Promise<void> },
   write: (batch: Uint8Array) => Promise<void>,
 ): Promise<StoredCheckpoint> {
   const stage = new BatchStage();
@@ -84,7 +83,7 @@ export async function writePieces(
   let writtenBytes = 0;
   let written = Promise.resolve();
   const writeStage = async (): Promise<void> => {
-    await Promise.all([written, room.check(writtenBytes)]);
+    await Promise.all([written, headroom.check(writtenBytes)]);
     stage.close();
     writtenBytes += stage.byteLength;
     written = write(stage.bytes.subarray(0, stage.byteLength));

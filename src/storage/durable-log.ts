@@ -3,7 +3,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
-import { CheckpointRoom } from './checkpoint-room.ts';
+import { CheckpointHeadroom } from './checkpoint-headroom.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './checkpoints.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
@@ -53,18 +53,23 @@ export class DurableLog extends Sublog {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #room: CheckpointRoom;
+  readonly #headroom: CheckpointHeadroom;
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(journal: Journal, commit: TickCommit, room: CheckpointRoom, sublogs: Map<number, Sublog>) {
+  private constructor(
+    journal: Journal,
+    commit: TickCommit,
+    headroom: CheckpointHeadroom,
+    sublogs: Map<number, Sublog>,
+  ) {
     const logLimit = new LogCountLimit(journal.sublogs());
-    super(0, journal, commit, logLimit, room);
+    super(0, journal, commit, logLimit, headroom);
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#room = room;
+    this.#headroom = headroom;
     this.#sublogs = sublogs.set(0, this);
   }
 
@@ -96,9 +101,9 @@ export class DurableLog extends Sublog {
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     const hidden = journal.sublogs().filter(isHidden);
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
-    const room = new CheckpointRoom(journal, options.directory);
-    if (hidden.length > 0) await room.resume();
-    return new DurableLog(journal, commit, room, sublogs);
+    const headroom = new CheckpointHeadroom(journal, options.directory);
+    if (hidden.length > 0) await headroom.resume();
+    return new DurableLog(journal, commit, headroom, sublogs);
   }
 
   /**
@@ -123,7 +128,7 @@ export class DurableLog extends Sublog {
     const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
     checkArgument('number', number, LOG_NUMBER);
-    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#room);
+    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#headroom);
     this.#sublogs.set(number, sublog);
     return sublog;
   }

@@ -6,7 +6,7 @@ import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import type { CheckpointRoom } from './checkpoint-room.ts';
+import type { CheckpointHeadroom } from './checkpoint-headroom.ts';
 import {
   checkpointSublog,
   dropThrough,
@@ -151,7 +151,7 @@ export class Sublog extends LogReader {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #room: CheckpointRoom;
+  readonly #headroom: CheckpointHeadroom;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /** For each cut that is not durable yet, oldest first: the last index that it and all later cuts have left. */
@@ -161,14 +161,20 @@ export class Sublog extends LogReader {
   #isSavingCheckpoint = false;
 
   /** @internal */
-  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit, room: CheckpointRoom) {
+  constructor(
+    sublog: number,
+    journal: Journal,
+    commit: TickCommit,
+    logLimit: LogCountLimit,
+    headroom: CheckpointHeadroom,
+  ) {
     const log = new LogState(journal, sublog);
     super(log);
     this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#room = room;
+    this.#headroom = headroom;
     this.#durableFirstIndex = log.firstIndex;
     this.#appender = {
       sublog,
@@ -347,7 +353,7 @@ export class Sublog extends LogReader {
         hidden,
         this.#journal.sublog(hidden).tail.index + 1,
         pieces,
-        this.#room,
+        this.#headroom,
         (batch) => {
           check();
           return this.#commit.apply([{ sublog: hidden, batch }]);

@@ -9,7 +9,7 @@ import type { Journal } from './journal.ts';
 
 const SEGMENTS_FOR_COPYING = 2;
 
-export class CheckpointRoom {
+export class CheckpointHeadroom {
   readonly #journal: Journal;
   readonly #directory: string;
   #wasShort = false;
