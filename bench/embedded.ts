@@ -1,100 +1,162 @@
 /**
- * `npm run bench -- embedded [ROUNDS [NODES]]`: what the thread of `startNode` adds to a call. The same scribe and worker run once
- * behind it, and once in the caller's own thread. The figure is the processor time of this process, which leads; the other scribes
- * of the NODES (3) run in a second one. Ends with 1 if a ratio misses its target.
+ * `npm run bench -- embedded [ROUNDS [NODES [CHECKOUT]]]`: what a call through `startNode` costs, beside one of a `WorkerNode` that
+ * runs with its scribe in the caller's own thread, from this build or that in CHECKOUT. The figure is the processor time of all
+ * threads of the process that leads. Each has its own, so that neither pays for the other's timers and garbage. The other scribes
+ * of the NODES (3) run here. Ends with 1 if a ratio misses its target.
  */
-import { fork } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../src/base/log.ts';
+import { pathToFileURL } from 'node:url';
+import { silentLogger as logger } from '../src/base/log.ts';
 import { median } from '../src/base/median.ts';
-import { type NodeSettings, startServers } from '../src/embed/servers.ts';
-import { type LogService, startNode } from '../src/index.ts';
-import { machineClient } from '../src/machine.ts';
+import type { NodeSettings } from '../src/embed/servers.ts';
+import type { LogService } from '../src/index.ts';
 import { freePorts } from '../src/net/free-ports.ts';
+import type { ClusterFile } from '../src/ops/operator/files/cluster-file.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import type machine from './typed/machine.ts';
 
 const TARGET = 1.2;
-/** V8 compiles the path of a lone call only after thousands of them. */
-const WARMUP_ROUNDS = 6;
+/** Rounds are short, so that both meet the same machine. V8 compiles the path of a lone call only after thousands of them. */
 const LOADS = [
-  { inFlight: 1000, calls: 40_000 },
-  { inFlight: 1, calls: 1000 },
+  { inFlight: 1, calls: 100, warmUpCalls: 5000 },
+  { inFlight: 1000, calls: 10_000, warmUpCalls: 100_000 },
 ];
-const [COMMAND, QUERY] = [randomBytes(256), randomBytes(16)];
-const rounds = roundsAsked(7);
-const nodes = Number(process.argv[3] ?? 3);
+const MACHINES = {
+  'src/tools/load/counter.js': ['write of 256 bytes', 'read'],
+  'bench/typed/machine.js': ['typed command', 'typed query'],
+} as const;
+/** The first snapshot applies the whole log again, and would fall into the rounds of one subject and the warm-up of the other. */
+const NO_SNAPSHOTS = { snapshotLogBytes: 2 ** 40 };
+const HOST = '127.0.0.1';
+const OWN_BUILD = new URL('..', import.meta.url);
 
-type Call = () => Promise<unknown>;
+const [rounds, nodes, checkout] = [roundsAsked(21), Number(process.argv[3] ?? 3), process.argv[4]];
+const baseBuild = checkout === undefined ? OWN_BUILD : pathToFileURL(join(checkout, 'dist/'));
 
-const CALLS: Record<string, (service: LogService) => Record<string, Call>> = {
-  '../src/tools/load/counter.js': (service) => ({
-    'write of 256 bytes': () => service.propose(COMMAND),
-    read: () => service.read(QUERY),
-  }),
-  './typed/machine.js': (service) => {
-    const { commands, queries } = machineClient<typeof machine>(service);
-    return { 'typed command': () => commands.add(1), 'typed query': () => queries.total() };
-  },
-};
+type Name = (typeof MACHINES)[keyof typeof MACHINES][number];
+type Round = { name: Name; inFlight: number; calls: number };
+/** Each server has a directory of certificates in `root`, unless it is alone: `startNode` then has no TLS either. */
+type Plain = { root: string; cluster: ClusterFile; ports: number[] };
+type Subject = { module: string } & ({ plain: Plain } | { node: NodeSettings });
 
-async function microsPerCall(call: Call, { inFlight, calls }: (typeof LOADS)[number]): Promise<number> {
-  const before = process.cpuUsage();
-  const caller = async (): Promise<void> => {
-    for (let done = 0; done < calls; done += inFlight) await call();
-  };
-  await Promise.all(Array.from({ length: inFlight }, caller));
-  const { user, system } = process.cpuUsage(before);
-  return (user + system) / calls;
+const load = (build: URL, path: string) => import(new URL(path, build).href);
+const tlsOf = (root: string, id: string) => (nodes === 1 ? {} : { tls: join(root, `${id}-tls`) });
+
+async function startScribe(build: URL, { root, cluster, ports }: Plain, at: number): Promise<{ stop(): unknown }> {
+  const { formatScribe } = await load(build, 'src/ops/operator/files/cluster-file.js');
+  const { ScribeNode } = await load(build, 'src/node/scribe/node.js');
+  const directory = join(root, `s${at}`);
+  await formatScribe(cluster, `s${at}`, directory);
+  return ScribeNode.start({ directory, host: HOST, port: ports[at], ...tlsOf(root, `s${at}`) });
 }
 
-async function compare(name: string, calls: readonly Call[]): Promise<void> {
-  for (const load of LOADS) {
-    await inTurn(calls, { rounds: WARMUP_ROUNDS }, (call) => microsPerCall(call, load));
-    const [direct = [], across = []] = await inTurn(calls, { rounds, alternates: true }, (call) =>
-      microsPerCall(call, load),
-    );
+async function start(build: URL, subject: Subject): Promise<LogService & { ready(options: object): Promise<void> }> {
+  const { startNode, WorkerNode } = await load(build, 'src/index.js');
+  const machine = { module: new URL(subject.module, build) };
+  if ('node' in subject) return startNode({ ...subject.node, ...NO_SNAPSHOTS, machine, logger });
+  const { root, cluster, ports } = subject.plain;
+  await startScribe(build, subject.plain, 0);
+  const place = { workerId: 'w', host: HOST, port: ports.at(-1), ...tlsOf(root, 'w') };
+  const scribes = cluster.scribes.map(({ address }) => address);
+  return WorkerNode.start({ ...place, ...NO_SNAPSHOTS, clusterId: cluster.clusterId, scribes, machine });
+}
+
+/** In the process that is measured. Answers each round with the microseconds for a call. */
+async function serve(subject: Subject): Promise<void> {
+  const build = 'node' in subject ? OWN_BUILD : baseBuild;
+  const service = await start(build, subject);
+  await service.ready({ deadlineMillis: 60_000 });
+  const { machineClient }: typeof import('../src/machine.ts') = await load(build, 'src/machine.js');
+  const { commands, queries } = machineClient<typeof machine>(service);
+  const [command, query] = [randomBytes(256), randomBytes(16)];
+  const byName: Record<Name, () => Promise<unknown>> = {
+    'write of 256 bytes': () => service.propose(command),
+    read: () => service.read(query),
+    'typed command': () => commands.add(1),
+    'typed query': () => queries.total(),
+  };
+  process.on('message', async ({ name, inFlight, calls }: Round) => {
+    const [call, before] = [byName[name], process.cpuUsage()];
+    const caller = async (): Promise<void> => {
+      for (let done = 0; done < calls; done += inFlight) await call();
+    };
+    await Promise.all(Array.from({ length: inFlight }, caller));
+    const { user, system } = process.cpuUsage(before);
+    process.send!((user + system) / calls);
+  });
+  process.send!(0);
+}
+
+function ask(child: ChildProcess, message: Subject | Round): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const died = (): void => reject(new Error('a measured process has ended'));
+    child.once('exit', died).once('message', (micros: number) => {
+      child.off('exit', died);
+      resolve(micros);
+    });
+    child.send(message);
+  });
+}
+
+async function compare(name: Name, children: readonly ChildProcess[]): Promise<void> {
+  for (const { inFlight, calls, warmUpCalls } of LOADS) {
+    for (const child of children) await ask(child, { name, inFlight, calls: warmUpCalls });
+    const round = (child: ChildProcess) => ask(child, { name, inFlight, calls });
+    const [direct = [], across = []] = await inTurn(children, { rounds, alternates: true }, round);
     const ratio = medianRatio(across, direct);
     const costs = `WorkerNode ${median(direct)!.toFixed(1)} µs, startNode ${median(across)!.toFixed(1)} µs`;
-    console.log(
-      `${name}, ${load.inFlight} in flight: ${costs}, ${ratio.toFixed(2)} ×${ratio > TARGET ? ': MISSED' : ''}`,
-    );
+    console.log(`${name}, ${inFlight} in flight: ${costs}, ${ratio.toFixed(2)} ×${ratio > TARGET ? ': MISSED' : ''}`);
     if (ratio > TARGET) process.exitCode = 1;
   }
 }
 
-async function measure(module: URL, callsOf: (typeof CALLS)[string]): Promise<void> {
+async function plainCluster(root: string, ports: number[]): Promise<Plain> {
+  const { createCluster } = await import('../src/ops/operator/files/cluster-file.ts');
+  const { Secret } = await import('../src/net/tls/secret.ts');
+  const scribes = ports.slice(0, nodes).map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` }));
+  const [cluster, authority] = [createCluster(scribes), await Secret.from(randomBytes(32).toString('hex'))];
+  for (const id of ['w', ...scribes.map(({ scribeId }) => scribeId)]) {
+    const { tls } = tlsOf(root, id);
+    if (tls === undefined) break;
+    const name = { clusterId: cluster.clusterId, role: id === 'w' ? 'worker' : 'scribe', id } as const;
+    const { key, certificates, bundle } = await authority.issue({ name, hosts: [], days: 365 });
+    await mkdir(tls);
+    for (const [file, text] of Object.entries({ 'tls.key': key, 'tls.crt': certificates, 'ca.crt': bundle }))
+      await writeFile(join(tls, file), text, { mode: 0o600 });
+  }
+  return { root, cluster, ports };
+}
+
+async function measure(module: string, names: readonly Name[]): Promise<void> {
+  const { startServers } = await import('../src/embed/servers.ts');
   const root = await mkdtemp(join(tmpdir(), 'scriptorium-embedded-'));
-  const others = fork(new URL(import.meta.url));
-  const newCluster = async (): Promise<NodeSettings & { machine: { module: URL } }> => {
-    const peers = (await freePorts(nodes)).map((port) => `127.0.0.1:${port}`);
-    const secret = nodes === 1 ? undefined : randomBytes(32).toString('hex');
-    const [own, ...rest] = peers.map((address) => ({ directory: join(root, address), address, peers, secret }));
-    for (const settings of rest) others.send({ ...settings, roles: ['scribe'] });
-    return { ...own, machine: { module } };
-  };
+  const ports = await freePorts(2 * nodes + 1);
+  const plain = await plainCluster(root, ports.slice(nodes));
+  const peers = ports.slice(0, nodes).map((port) => `${HOST}:${port}`);
+  const secret = nodes === 1 ? undefined : randomBytes(32).toString('hex');
+  const [node, ...rest] = peers.map((address) => ({ directory: join(root, address), address, peers, secret }));
+  const others = await Promise.all([
+    ...rest.map((_, at) => startScribe(OWN_BUILD, plain, at + 1)),
+    ...rest.map((settings) => startServers({ ...settings, roles: ['scribe'] }, { log: logger })),
+  ]);
+  const children = [0, 1].map(() => fork(new URL(import.meta.url), process.argv.slice(2)));
+  const exits = children.map((child) => once(child, 'exit'));
   try {
-    const servers = await startServers(await newCluster(), { log: silentLogger });
-    await using _ = { [Symbol.asyncDispose]: () => servers.stop() };
-    await using node = await startNode({ ...(await newCluster()), logger: silentLogger });
-    await Promise.all([servers.started, node.ready()]);
-    const [direct, across] = [callsOf(servers.worker!), callsOf(node)];
-    for (const name of Object.keys(direct)) await compare(name, [direct[name]!, across[name]!]);
+    await Promise.all([ask(children[0]!, { module, plain }), ask(children[1]!, { module, node: node! })]);
+    for (const name of names) await compare(name, children);
   } finally {
-    others.disconnect();
-    await once(others, 'exit');
+    for (const child of children) child.kill();
+    await Promise.all([...exits, ...others.map((server) => server.stop())]);
     await rm(root, { recursive: true });
   }
 }
 
 if (process.send === undefined) {
   console.log(`processor time for a call, in a cluster of ${nodes} (target: at most ${TARGET} ×)`);
-  for (const [module, callsOf] of Object.entries(CALLS)) await measure(new URL(module, import.meta.url), callsOf);
-} else {
-  process.on('message', (settings: NodeSettings) => void startServers(settings, { log: silentLogger }));
-  process.on('disconnect', () => process.exit());
-}
+  for (const [module, names] of Object.entries(MACHINES)) await measure(module, names);
+} else process.once('message', serve).on('disconnect', () => process.exit());
