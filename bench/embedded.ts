@@ -31,7 +31,7 @@ const MACHINES = {
   'bench/typed/machine.js': ['typed command', 'typed query'],
 } as const;
 /** The first snapshot applies the whole log again, and would fall into the rounds of one subject and the warm-up of the other. */
-const NO_SNAPSHOTS = { snapshotLogBytes: 2 ** 40 };
+const NO_SNAPSHOTS = { snapshotLogBytes: 0 };
 const HOST = '127.0.0.1';
 const OWN_BUILD = new URL('..', import.meta.url);
 

@@ -6,11 +6,20 @@ import type { Logger } from '../base/log.ts';
 import { type Call, Calls } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
-import type { Proposed } from '../node/client/results.ts';
 import type { WorkerNode } from '../start-worker.ts';
 import { packError } from './channel/errors.ts';
-import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './channel/frames.ts';
-import type { Answer, Request } from './channel/messages.ts';
+import {
+  EVEN_IF_FULL,
+  type Frame,
+  FrameWriter,
+  type Item,
+  MAY_ABORT,
+  MIN_REUSED_BYTES,
+  READS,
+  type Received,
+  readFrame,
+} from './channel/frames.ts';
+import type { Answer, FromThread, Request } from './channel/messages.ts';
 import { queriesIn } from './channel/shared-reads.ts';
 import { REQUESTS, type RequestContext, type Requests } from './requests.ts';
 import type { Servers } from './servers.ts';
@@ -39,7 +48,13 @@ export class Callee {
   }
 
   receiveFrame(frame: Frame): void {
-    readFrame(frame, this.#begin);
+    const writes: Promise<void>[] = [];
+    readFrame(frame, (item) => (item.flags & READS ? this.#read(item) : writes.push(this.#write(item))));
+    if (typeof frame === 'string' || frame.length < MIN_REUSED_BYTES) return;
+    void Promise.all(writes).then(() => {
+      this.#frames.flush();
+      this.#port.postMessage({ kind: 'spare', memory: frame.buffer } satisfies FromThread, [frame.buffer]);
+    });
   }
 
   async request({ id, name, input, deadlineMillis }: Request): Promise<void> {
@@ -66,24 +81,36 @@ export class Callee {
     this.#calls.rejectAll(why);
   }
 
-  readonly #begin = ({ id, flags, count, value, bytes }: Item & { readonly bytes: Buffer }): void => {
-    const signal = flags & MAY_ABORT ? this.#signalOf(id) : undefined;
-    const options = { deadlineMillis: value, signal, evenIfFull: (flags & EVEN_IF_FULL) !== 0 } as ProposeOptions;
-    const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
-    const refuse = (position: number, error: unknown): void =>
-      this.#post({ kind: 'error', id, position, error: packError(error) });
-    this.#withWorker<Proposed | null>(options, (worker, left) =>
-      flags & READS
-        ? worker.readFor(queriesIn(bytes), left, answer, refuse)
-        : worker.proposeFor(new EncodedCommands(bytes, count), left),
-    ).then(
-      (proposed) => {
+  /** Resolves when the call has ended. Until then, each attempt takes the commands from the frame. */
+  #write(item: Received): Promise<void> {
+    const { id, flags, count } = item;
+    const commands = new EncodedCommands(item.bytes, count);
+    return this.#withWorker(this.#optionsOf(item), (worker, left) => worker.proposeFor(commands, left)).then(
+      ({ firstIndex, results }) => {
         this.#aborts.delete(id);
-        if (proposed !== null) answer(proposed.firstIndex, proposed.results);
+        this.#answer({ id, flags, count, value: firstIndex, bytes: results });
       },
       (error: unknown) => this.#fail(id, error),
     );
-  };
+  }
+
+  #read(item: Received): void {
+    const { id, flags, count } = item;
+    // A copy: a query may wait for minutes, and the worker may still hold it after its call has ended.
+    const queries = queriesIn(Buffer.from(item.bytes));
+    const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
+    const refuse = (position: number, error: unknown): void =>
+      this.#post({ kind: 'error', id, position, error: packError(error) });
+    this.#withWorker(this.#optionsOf(item), (worker, left) => worker.readFor(queries, left, answer, refuse)).then(
+      () => this.#aborts.delete(id),
+      (error: unknown) => this.#fail(id, error),
+    );
+  }
+
+  #optionsOf({ id, flags, value }: Item): ProposeOptions {
+    const signal = flags & MAY_ABORT ? this.#signalOf(id) : undefined;
+    return { deadlineMillis: value, signal, evenIfFull: (flags & EVEN_IF_FULL) !== 0 } as ProposeOptions;
+  }
 
   #withWorker<Result>(
     options: ProposeOptions,

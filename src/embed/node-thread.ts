@@ -104,6 +104,7 @@ export class NodeThread {
   readonly #receive = (message: Frame | FromThread): void => {
     if (isFrame(message)) this.caller.receiveFrame(message);
     else if (message.kind === 'result' || message.kind === 'error') this.caller.receive(message);
+    else if (message.kind === 'spare') this.caller.reuse(message.memory);
     else if (message.kind === 'view') this.observer?.viewed(message.view);
     else if (message.kind === 'failed') this.#fail(unpackError(message.error));
     else if (message.kind === 'started') {

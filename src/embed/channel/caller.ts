@@ -3,6 +3,7 @@
  * their deadlines, so none of this depends on when the application's event loop runs (decision 0114).
  */
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
+import { BufferPool } from '../../base/buffer-pool.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
@@ -17,8 +18,9 @@ import type { Answer, ToThread } from './messages.ts';
 import { SharedReads } from './shared-reads.ts';
 
 const MAX_CALL_BYTES = 128 * 1024;
-/** The thread holds at most this much for the application. Further calls wait here, in order, until their deadline. */
+/** The thread holds at most this much of each `Queue`. Further calls wait here, in order, until their deadline. */
 const MAX_SENT_BYTES = 32 * 1024 * 1024;
+const MAX_SPARE_BYTES = 8 * 1024 * 1024;
 /** An estimate of what a call takes there, beside its bytes. */
 const CALL_BYTES = 512;
 /** A thread that hangs misses deadlines too. So long after one, the call is given up here. */
@@ -34,7 +36,19 @@ export interface OutgoingRequest {
   readonly writes: boolean;
 }
 
+/**
+ * Writes, queries and other requests have one each. Otherwise queries that wait for a write could keep that write out, and writes
+ * that wait for a quorum would fail the probes of a healthy process.
+ */
+class Queue {
+  readonly unsent = new Set<Outgoing>();
+  sentBytes = 0;
+  /** True while calls wait for space in the thread. */
+  isFull = false;
+}
+
 interface Outgoing extends Item {
+  readonly queue: Queue;
   value: number;
   readonly call: Call<unknown>;
   readonly size: number;
@@ -45,6 +59,7 @@ interface Outgoing extends Item {
 export class Caller {
   readonly #port: MessagePort;
   readonly #frames: FrameWriter;
+  readonly #spares = new BufferPool(MAX_SPARE_BYTES);
   readonly #calls = new Calls();
   readonly proposer = new Proposer(
     this.#calls,
@@ -57,18 +72,18 @@ export class Caller {
     create: (expectedBytes) => new SharedReads(expectedBytes),
     send: (reads, options) => this.#startReads(reads, options),
   });
-  readonly #unsent = new Set<Outgoing>();
+  readonly #writes = new Queue();
+  readonly #queries = new Queue();
+  readonly #others = new Queue();
+  readonly #queues = [this.#writes, this.#queries, this.#others];
   readonly #sent = new Map<number, Outgoing>();
-  #sentBytes = 0;
   #lastId = 0;
   #isScheduled = false;
-  /** True while calls wait for space in the thread. */
-  #isFull = false;
   #whyClosed: string | null = null;
 
   constructor(port: MessagePort) {
     this.#port = port;
-    this.#frames = new FrameWriter(port);
+    this.#frames = new FrameWriter(port, this.#spares);
   }
 
   read(query: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -96,9 +111,14 @@ export class Caller {
     else this.#answerQuery(answer.id, answer.position, unpackError(answer.error));
   }
 
+  reuse(memory: ArrayBuffer): void {
+    this.#spares.give(Buffer.from(memory));
+  }
+
   /** Resolves when the calls that are open now have ended. */
   async settled(): Promise<void> {
-    const open = [...this.#unsent, ...this.#sent.values()].filter(({ call }) => !call.settled);
+    const unsent = this.#queues.flatMap((queue) => [...queue.unsent]);
+    const open = [...unsent, ...this.#sent.values()].filter(({ call }) => !call.settled);
     await Promise.all(open.map(({ call }) => new Promise<void>((resolve) => call.onEnd(resolve))));
   }
 
@@ -135,12 +155,14 @@ export class Caller {
     this.#lastId = id;
     const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | (reads === null ? 0 : READS);
     const size = (reads === null ? 1 : count) * CALL_BYTES + (request === null ? bytes.length : movedBytes(request));
-    const outgoing = { id, flags, count, value: 0, bytes, call, size, request, reads };
+    const isWrite = request?.writes ?? reads === null;
+    const queue = isWrite ? this.#writes : reads === null ? this.#others : this.#queries;
+    const outgoing = { queue, id, flags, count, value: 0, bytes, call, size, request, reads };
     call.onEnd(() => {
       if (this.#sent.has(id)) this.#post({ kind: 'abort', id });
-      else this.#unsent.delete(outgoing);
+      else queue.unsent.delete(outgoing);
     });
-    this.#unsent.add(outgoing);
+    queue.unsent.add(outgoing);
     this.#schedule();
   }
 
@@ -154,19 +176,21 @@ export class Caller {
     this.#reads.flush();
     this.#isScheduled = false;
     const now = systemClock.now();
-    for (const outgoing of this.#unsent) {
-      if (this.#sentBytes >= MAX_SENT_BYTES) break;
-      this.#unsent.delete(outgoing);
-      this.#send(outgoing, now);
+    for (const queue of this.#queues) {
+      for (const outgoing of queue.unsent) {
+        if (queue.sentBytes >= MAX_SENT_BYTES) break;
+        queue.unsent.delete(outgoing);
+        this.#send(outgoing, now);
+      }
+      queue.isFull = queue.unsent.size > 0;
     }
-    this.#isFull = this.#unsent.size > 0;
     this.#frames.flush();
   };
 
   #send(outgoing: Outgoing, now: number): void {
-    const { id, call, request } = outgoing;
+    const { id, call, request, queue } = outgoing;
     // The rest of the caller's tick, however long, is not the cluster's fault.
-    const deadlineMillis = Math.max(1, Math.round(call.deadlineAt - (this.#isFull ? now : call.beganAt)));
+    const deadlineMillis = Math.max(1, Math.round(call.deadlineAt - (queue.isFull ? now : call.beganAt)));
     outgoing.value = deadlineMillis;
     if (request === null) this.#frames.add(outgoing);
     else {
@@ -179,9 +203,9 @@ export class Caller {
       }
     }
     call.deadlineAt = now + deadlineMillis + GRACE_MILLIS;
-    call.sent = request?.writes ?? outgoing.reads === null;
+    call.sent = queue === this.#writes;
     this.#sent.set(id, outgoing);
-    this.#sentBytes += outgoing.size;
+    queue.sentBytes += outgoing.size;
   }
 
   #post(message: ToThread, transfer?: readonly TransferListItem[]): void {
@@ -199,10 +223,11 @@ export class Caller {
 
   #take(id: number): Call<unknown> | undefined {
     const outgoing = this.#sent.get(id);
+    if (outgoing === undefined) return undefined;
     this.#sent.delete(id);
-    this.#sentBytes -= outgoing?.size ?? 0;
-    if (this.#isFull) this.#schedule();
-    return outgoing?.call;
+    outgoing.queue.sentBytes -= outgoing.size;
+    if (outgoing.queue.isFull) this.#schedule();
+    return outgoing.call;
   }
 }
 

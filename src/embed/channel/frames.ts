@@ -3,6 +3,7 @@
  * a frame, so the other thread wakes once. Cloning an object for each would cost more than the call itself.
  */
 import type { MessagePort } from 'node:worker_threads';
+import type { BufferPool } from '../../base/buffer-pool.ts';
 
 export interface Item {
   readonly id: number;
@@ -14,27 +15,34 @@ export interface Item {
   readonly bytes: Uint8Array;
 }
 
+/** Its bytes are a view of the frame. */
+export type Received = Item & { readonly bytes: Buffer };
+
 export const EVEN_IF_FULL = 1;
 export const MAY_ABORT = 2;
 export const READS = 4;
 
 /** A small frame travels as text, which needs no memory outside the heap. */
-export type Frame = ArrayBuffer | string;
+export type Frame = Uint8Array<ArrayBuffer> | string;
 
 const HEADER_BYTES = 24;
 /** Whoever keeps one answer keeps its whole frame. A larger item has a frame of its own. */
 const MAX_FRAME_BYTES = 256 * 1024;
+/** The memory of larger frames of calls goes back to the application's thread. For smaller ones that is not worth a message. */
+export const MIN_REUSED_BYTES = 32 * 1024;
 const smallFrame = Buffer.allocUnsafeSlow(2048);
 
 export const isFrame = (message: unknown): message is Frame =>
-  typeof message === 'string' || (message as ArrayBuffer).byteLength !== undefined;
+  typeof message === 'string' || ArrayBuffer.isView(message);
 
 export class FrameWriter {
   readonly #port: MessagePort;
+  readonly #pool: BufferPool | undefined;
   #items: Item[] = [];
   #bytes = 0;
 
-  constructor(port: MessagePort) {
+  constructor(port: MessagePort, pool?: BufferPool) {
+    this.#pool = pool;
     this.#port = port;
   }
 
@@ -52,7 +60,7 @@ export class FrameWriter {
 
   readonly flush = (): void => {
     if (this.isEmpty) return;
-    const frame = this.#bytes <= smallFrame.length ? smallFrame : Buffer.allocUnsafeSlow(this.#bytes);
+    const frame = this.#allocate(this.#bytes);
     let at = 0;
     for (const { id, flags, count, value, bytes } of this.#items) {
       frame.writeInt32LE(id, at);
@@ -66,12 +74,20 @@ export class FrameWriter {
     this.#items = [];
     this.#bytes = 0;
     if (frame === smallFrame) this.#port.postMessage(frame.toString('latin1', 0, at));
-    else this.#port.postMessage(frame.buffer, [frame.buffer]);
+    else this.#port.postMessage(frame.subarray(0, at), [frame.buffer as ArrayBuffer]);
   };
+
+  #allocate(bytes: number): Buffer {
+    if (bytes <= smallFrame.length) return smallFrame;
+    return this.#pool !== undefined && bytes >= MIN_REUSED_BYTES
+      ? this.#pool.take(bytes)
+      : Buffer.allocUnsafeSlow(bytes);
+  }
 }
 
-export function readFrame(message: Frame, visit: (item: Item & { readonly bytes: Buffer }) => void): void {
-  const frame = typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message);
+export function readFrame(message: Frame, visit: (item: Received) => void): void {
+  const frame =
+    typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message.buffer, 0, message.length);
   for (let at = 0; at < frame.length; ) {
     const end = at + HEADER_BYTES + frame.readInt32LE(at + 12);
     visit({

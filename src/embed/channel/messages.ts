@@ -26,6 +26,8 @@ export type Output =
 export type FromThread =
   | Answer
   | Output
+  /** The memory of a frame of calls that nobody reads any more. */
+  | { readonly kind: 'spare'; readonly memory: ArrayBuffer }
   | { readonly kind: 'started'; readonly address: string }
   | { readonly kind: 'view'; readonly view: View }
   | { readonly kind: 'failed'; readonly error: PackedError };

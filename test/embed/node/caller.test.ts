@@ -5,11 +5,14 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
 import { packError, unpackError } from '../../../src/embed/channel/errors.ts';
 import { type Frame, type Item, readFrame } from '../../../src/embed/channel/frames.ts';
 import { Calls } from '../../../src/node/client/calls.ts';
-import { block } from './rig.ts';
+import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
+import { block, deferred } from './rig.ts';
 
 function open(context: TestContext) {
   const { port1, port2 } = new MessageChannel();
@@ -68,6 +71,50 @@ test('a thread that hangs gets a bounded number of bytes, and each call ends wit
     (await sent()).flatMap(itemsIn).map(({ bytes }) => bytes.at(-1)),
     [32],
   );
+});
+
+test('stuck writes hold up no query, waiting queries no write, and neither a probe', async (context) => {
+  const write = (caller: Caller) => caller.proposer.propose(Buffer.alloc(2 ** 20));
+  const read = (caller: Caller) => caller.read(Buffer.alloc(2 ** 20), {});
+  const probe = (caller: Caller) => caller.request({ name: 'status', input: null, transfer: [], writes: false }, {});
+  for (const stuck of [write, read]) {
+    const { caller, sent } = open(context);
+    for (let call = 0; call < 32; call++) stuck(caller).catch(() => {});
+    await sent();
+    for (const next of [write, read, probe]) {
+      next(caller).catch(() => {});
+      assert.equal((await sent()).length, next === stuck ? 0 : 1, `${next.name} behind ${stuck.name}`);
+    }
+  }
+});
+
+test('a large frame is used again, once its last write has ended, and no query loses its bytes by that', async (context) => {
+  const { caller, sent } = open(context);
+  const { port1, port2 } = new MessageChannel();
+  const [slow, held] = [deferred(), [] as Buffer[]];
+  const worker = {
+    async proposeFor({ section }: EncodedCommands) {
+      if (held.push(section) === 1) await slow.promise;
+      throw new Error('refused');
+    },
+    readFor: (queries: Buffer[]) => new Promise(() => held.push(...queries)),
+  };
+  const callee = new Callee(port1, { worker, started: Promise.resolve() } as never, silentLogger, true);
+  const write = (bytes: Buffer) => void caller.proposer.proposeBatch([bytes]).catch(() => {});
+  for (const fill of [1, 2]) write(Buffer.alloc(30_000, fill));
+  caller.read(Buffer.of(3), {}).catch(() => {});
+  callee.receiveFrame((await sent())[0] as Frame);
+  await setImmediate();
+  assert.equal(held[0]!.at(-1), 1);
+  slow.resolve();
+  await setImmediate();
+  assert.deepEqual(held[2], Buffer.of(3));
+
+  const [, , spare] = Array.from({ length: 3 }, () => receiveMessageOnPort(port2)!.message);
+  caller.reuse(spare.memory);
+  write(Buffer.alloc(40_000, 4));
+  const ends = (await sent()).flatMap(itemsIn).map(({ bytes }) => bytes.at(-1));
+  assert.deepEqual([ends, spare.memory.byteLength], [[4], 0]);
 });
 
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is judged', async () => {
