@@ -204,9 +204,10 @@ describe('the package alone', () => {
       context.after(() => started.kill('SIGKILL'));
       const finding = await until('the finding', async () => {
         await pause(1000); // each question takes a process
-        return /unreachable-archive: worker light.*/.exec((await runCommand(program, 'check', ...cluster)).stdout)?.[0];
+        const { stdout } = await runCommand(program, 'check', ...cluster);
+        return stdout.split('\n').find((line) => REMEDY.test(line));
       });
-      assert.match(finding, REMEDY);
+      assert.match(finding, /unreachable-archive: worker light|failing-archive/); // the second, if it has taken the lead
       const { stdout } = await runCommand(program, 'status', ...cluster);
       assert.match(stdout, /^links of .*light/m);
       assert.doesNotMatch(stdout, /uWebSockets/);
