@@ -7,7 +7,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -132,6 +132,15 @@ async function plainCluster(root: string, ports: number[]): Promise<Plain> {
   return { root, cluster, ports };
 }
 
+/** A copy of this build's machine that imports the packages of the base, whose own machine may differ. */
+async function copyForBase(module: string, root: string): Promise<string> {
+  await mkdir(join(root, 'node_modules'));
+  await symlink(new URL('..', baseBuild), join(root, 'node_modules/scriptorium'));
+  await symlink(new URL('../node_modules/zod', baseBuild), join(root, 'node_modules/zod'));
+  await copyFile(new URL(module, OWN_BUILD), join(root, 'machine.mjs'));
+  return pathToFileURL(join(root, 'machine.mjs')).href;
+}
+
 async function measure(module: string, names: readonly Name[]): Promise<void> {
   const { startServers } = await import('../src/embed/servers.ts');
   const root = await mkdtemp(join(tmpdir(), 'scriptorium-embedded-'));
@@ -147,7 +156,8 @@ async function measure(module: string, names: readonly Name[]): Promise<void> {
   const children = [0, 1].map(() => fork(new URL(import.meta.url), process.argv.slice(2)));
   const exits = children.map((child) => once(child, 'exit'));
   try {
-    await Promise.all([ask(children[0]!, { module, plain }), ask(children[1]!, { module, node: node! })]);
+    const base = { module: module.startsWith('bench/') ? await copyForBase(module, root) : module, plain };
+    await Promise.all([ask(children[0]!, base), ask(children[1]!, { module, node: node! })]);
     for (const name of names) await compare(name, children);
   } finally {
     for (const child of children) child.kill();
