@@ -161,7 +161,7 @@ describe('the package alone', () => {
     writeFileSync(
       join(alone, 'node.mjs'),
       `import { startNode } from 'scriptorium';
-      const machine = { module: new URL(import.meta.resolve('scriptorium/logs')) };
+      import { NAMED_LOGS as machine } from 'scriptorium/logs';
       await (await startNode({ ...${JSON.stringify(options)}, machine })).stop();`,
     );
     assert.match((await runCommand(process.execPath, join(alone, 'node.mjs'))).stderr, REMEDY);
