@@ -1,6 +1,6 @@
 /** The step of the build that follows the compiler, and makes single files of many (decision 0118). */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
-import { basename, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { ROOT } from './steps.mjs';
 
 const COMPILED = join(ROOT, 'dist', 'src');
@@ -95,7 +95,11 @@ function ignoreUnusedDeclarations() {
     for (const [, name] of readFileSync(path, 'utf8').matchAll(/(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g))
       used.add(join(path, '..', `${name}.d.ts`));
   }
-  const kept = [...used].map((path) => `!/${relative(COMPILED, path)}`);
+  // One rule for each folder, since npm tries every rule on every file.
+  const kept = [...new Set([...used].map(dirname))].map((folder) => {
+    const names = [...used].filter((path) => dirname(path) === folder).map((path) => basename(path));
+    return `!${join('/', relative(COMPILED, folder), `@(${names.join('|')})`)}`;
+  });
   replace(join(COMPILED, '.npmignore'), ['*.map', '*.d.ts', '*.d.cts', ...kept].join('\n'));
 }
 

@@ -62,9 +62,9 @@ test('streams and consumer groups, while all servers are killed and the archive 
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-/** Each fault that is named comes at least once. */
+/** Each fault that is named comes at least once. A full disk comes in the run with TLS. */
 const FAULTS_BY_WORKLOAD = {
-  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'], faultsFor(false)),
+  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'lying-disk'], faultsFor(false)),
   'streams,groups,typed': budget(['power-loss'], faultsFor(false)),
 };
 
