@@ -1,5 +1,5 @@
 /** The step of the build that follows the compiler, and makes single files of many (decision 0118). */
-import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { ROOT } from './steps.mjs';
 
@@ -95,12 +95,14 @@ function ignoreUnusedDeclarations() {
     for (const [, name] of readFileSync(path, 'utf8').matchAll(/(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g))
       used.add(join(path, '..', `${name}.d.ts`));
   }
-  // One rule for each folder, since npm tries every rule on every file.
-  const kept = [...new Set([...used].map(dirname))].map((folder) => {
-    const names = [...used].filter((path) => dirname(path) === folder).map((path) => basename(path));
-    return `!${join('/', relative(COMPILED, folder), `@(${names.join('|')})`)}`;
-  });
-  replace(join(COMPILED, '.npmignore'), ['*.map', '*.d.ts', '*.d.cts', ...kept].join('\n'));
+  // Each folder has its own list, since npm tries every rule on every file below it.
+  const folders = readdirSync(COMPILED, { recursive: true, withFileTypes: true }).filter((one) => one.isDirectory());
+  for (const folder of [COMPILED, ...folders.map(({ parentPath, name }) => join(parentPath, name))]) {
+    const kept = [...used].filter((path) => dirname(path) === folder).map((path) => `!/${basename(path)}`);
+    const rules = [...(folder === COMPILED ? ['*.map', '*.d.ts', '*.d.cts'] : []), ...kept];
+    if (rules.length > 0) replace(join(folder, '.npmignore'), rules.join('\n'));
+    else rmSync(join(folder, '.npmignore'), { force: true });
+  }
 }
 
 const changedAt = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);

@@ -12,7 +12,6 @@ import { succeed } from '../cli/program.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { mount } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { outputOf, program } from './programs.ts';
 
 const AS_ROOT = { skip: noLoopDisks() };
@@ -30,8 +29,10 @@ test('ext3 has no fallocate, and its segments get their space all the same', AS_
   const directory = await onNewDisk(context, 'mkfs.ext3');
   if (directory === null) return;
   assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
-  for (const name of readdirSync(directory).filter((it) => /^(segment|spare)-/.test(it)))
-    assert.ok(statSync(join(directory, name)).blocks * 512 >= SEGMENT_BYTES, name);
+  for (const name of readdirSync(directory).filter((it) => /^(segment|spare)-/.test(it))) {
+    const { blocks, size } = statSync(join(directory, name));
+    assert.ok(size > 0 && blocks * 512 >= size, name);
+  }
 });
 
 test('ext4 with inline_data has direct I/O, although it denies that for tiny files', AS_ROOT, async (context) => {

@@ -18,6 +18,8 @@ export interface Patch {
 /** What the machines and their drivers are made of. Nothing of it imports anything else but the addon. */
 const COPIED = [
   'core',
+  'base/changes.js',
+  'base/clock.js',
   'base/errors.js',
   'base/debounce.js',
   'base/event-queue.js',
