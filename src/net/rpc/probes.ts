@@ -16,7 +16,7 @@ export interface LinkFigures {
   readonly isLowerBound: boolean;
 }
 
-/** Counters that only grow. What a load has used is the difference between two of these. */
+/** Mostly counters that only grow. What a load has used is the difference between two of these. */
 export interface Usage extends ProcessTimes {
   /** Of a scribe, only `fsync`. */
   readonly stages: WorkerStatus['stages'];
@@ -24,6 +24,8 @@ export interface Usage extends ProcessTimes {
   readonly written?: ScribeStatus['written'];
   /** Only of a worker: for how long it has held writes back, so that a snapshot keeps up with them. */
   readonly throttledMillis?: number;
+  /** Only of a worker: whether it waits for a snapshot for which the state is rebuilt from the log. */
+  readonly isRebuilding?: boolean;
   /** Only of a worker that leads. */
   readonly leadingTerm?: number | undefined;
 }
@@ -105,14 +107,21 @@ export async function linksOf(worker: string, access: Access): Promise<Map<strin
   return new Map(told.filter(([, link]) => areNumbers(link?.roundTripMicros, link?.bytesPerSecond)));
 }
 
-/** Null if the server does not tell, as one of an older version. */
+function isUsage(told: Partial<Usage>): told is Usage {
+  const { nowMillis, processors, threads, stages, written, throttledMillis, residentBytes } = told;
+  const optional = [written?.bytes, written?.syncs, throttledMillis, residentBytes].map((it) => it ?? 0);
+  return (
+    areNumbers(nowMillis, processors?.totalMillis, processors?.busyMillis, processors?.stolenMillis, ...optional) &&
+    stages instanceof Object &&
+    Object.values(stages).every((it) => Object.entries(it ?? {}).every(([at, count]) => areNumbers(+at, count))) &&
+    Array.isArray(threads) &&
+    threads.every((it) => typeof it?.name === 'string' && areNumbers(it.runMillis, it.waitMillis))
+  );
+}
+
+/** Null if the server does not tell, as one of an older version, or if its answer is malformed. */
 export async function askUsage(server: Callee): Promise<Usage | null> {
   const answer = await server.call({ kind: 'usage' }).catch(() => null);
-  const usage = (answer?.kind === 'statusReply' ? answer.status : null) as Usage | null;
-  const isWhole =
-    areNumbers(usage?.nowMillis, usage?.processors?.totalMillis) &&
-    usage?.stages instanceof Object &&
-    Array.isArray(usage.threads) &&
-    usage.threads.every((thread) => typeof thread?.name === 'string');
-  return isWhole ? usage : null;
+  const told: Partial<Usage> = answer?.kind === 'statusReply' ? { ...(answer.status as object) } : {};
+  return isUsage(told) ? told : null;
 }

@@ -42,7 +42,7 @@ const textOf = (path: string): string => orElse('', () => readFileSync(`/proc/${
 export const nameThread = (name: string): void =>
   orElse(undefined, () => writeFileSync('/proc/thread-self/comm', name));
 
-function processorTimes(): ProcessTimes['processors'] {
+export function processorTimes(): ProcessTimes['processors'] {
   const [, allowed = ''] = /^Cpus_allowed_list:\s*(\S+)/m.exec(textOf('self/status')) ?? [];
   const ranges = allowed.split(',').map((range) => range.split('-').map(Number));
   const sums = { busyMillis: 0, stolenMillis: 0, totalMillis: 0 };

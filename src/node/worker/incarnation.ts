@@ -340,6 +340,7 @@ export class WorkerIncarnation {
         ...processTimes(),
         stages: this.#options.metrics.stages.histograms(),
         throttledMillis: this.#driver?.throttle.heldMillis ?? 0,
+        isRebuilding: this.#jobs?.scheduler.isRebuilding === true,
         leadingTerm: this.#driver?.core.role === 'leader' ? this.#driver.core.term : undefined,
       }),
       measureLinks: () => this.#measureLinks(),

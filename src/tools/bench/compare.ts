@@ -2,7 +2,7 @@
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
 import type { Answer } from './answer.ts';
-import { formatIn, formatRange, labelOf, verdictOf, warningsOf } from './findings.ts';
+import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './findings.ts';
 import { ALONE, hostsTable, quorumCells } from './hosts/tables.ts';
 import { openCurves, openPoints } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
@@ -61,6 +61,8 @@ export const failuresOf = (all: readonly Contender[], share: number): string[] =
     const baseline = all[0]!;
     const { health, value, note } = verdictOf(contender.run);
     if (health !== 'good') return `${contender.name}: ${value.slice(2)}: ${note}`;
+    const [absence] = absencesOf(contender.run);
+    if (absence !== undefined) return `${contender.name}: ${absence}`;
     if (workOf(contender) !== workOf(baseline))
       return `${contender.name}: it measures ${workOf(contender)} instead of ${workOf(baseline)}`;
     return baseline.run.answers.flatMap((old) => {

@@ -14,6 +14,7 @@ import { formatClock } from '../../ops/web/browser/data.ts';
 import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
 import { quorumDisk } from '../load/hardware.ts';
 import type { ReadBack } from '../load/readback.ts';
+import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
 import type { Answer } from './answer.ts';
 import type { Limit } from './limit.ts';
@@ -52,6 +53,8 @@ export function bestOf(steps: readonly BenchReport[]): BenchReport {
 }
 
 const isFixed = (run: BenchRun): boolean => run.p99Micros === undefined && run.sustained === undefined;
+
+const isSearched = (run: BenchRun, { unit }: Answer): boolean => run.p99Micros !== undefined && unit === 'writes/s';
 
 const stepOf = ({ steps }: BenchRun, { time }: Answer): BenchReport => steps.find((it) => it.time === time)!;
 
@@ -96,13 +99,13 @@ export const limitTile = ({ what, remedy }: Limit, label = 'The limit'): Tile =>
 
 export const labelOf = ({ name }: Answer): string => name.replace(/:.*/, '');
 
-function answerTile(answer: Answer, step: BenchReport): Tile {
+function answerTile(run: BenchRun, answer: Answer): Tile {
   const { name, unit, value } = answer;
-  const { load, result } = step;
+  const { load, result } = stepOf(run, answer);
   const inFlight = Math.ceil(((result.throughput / load.batch) * result.latencyMicros.p50) / 1e6);
-  const setting = load.workload === 'read' ? nameOf(step, []) : settingOf(load);
+  const setting = load.workload === 'read' ? nameOf({ load }, []) : settingOf(load);
   const searched = `${name.replace(/.*: /, '')}, about ${formatCounted(inFlight, 'call')} in flight`;
-  const note = name.startsWith('Highest rate') ? searched : setting;
+  const note = isSearched(run, answer) ? searched : setting;
   return { label: labelOf(answer), value: value === 0 ? 'none' : formatIn(unit, value), note };
 }
 
@@ -121,7 +124,7 @@ export function tilesOf(run: BenchRun): Tile[] {
     isFixed(run) ? nameOf(stepOf(run, answer), run.steps) : labelOf(answer).toLowerCase();
   return [
     verdictOf(run),
-    ...shown.map((answer) => answerTile(answer, stepOf(run, answer))),
+    ...shown.map((answer) => answerTile(run, answer)),
     ...(run.sustained === undefined ? [] : [dropTile(run.sustained)]),
     ...run.answers.flatMap((answer) =>
       answer.limit === null ? [] : limitTile(answer.limit, `Limit: ${which(answer)}`),
@@ -146,21 +149,17 @@ function unseenOf({ reader }: BenchReport): string[] {
 }
 
 function noiseOf(answer: Answer): string[] {
-  const { name, value, range } = answer;
-  if (!name.startsWith('Highest rate') || value === 0 || range === null) return [];
+  const { value, range } = answer;
+  if (value === 0 || range === null) return [];
   if (Math.max(value / range[0], range[1] / value) < AGREEING) return [];
   return [
     `${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ranged from ${formatRange(answer)}.`,
   ];
 }
 
-/** A server that has failed midway would pass for a slower cluster, or for a disk whose credit is spent. */
-function absencesOf({ steps, hardware: { leader, scribes } }: BenchRun): string[] {
-  const isAway = (role: string, id: string): boolean =>
-    steps.some(({ utilization }) => !utilization.some((it) => it.id === id && it.roles[0] === role));
-  if (leader === null) return [];
-  if (isAway('leader', leader.id)) return [`${leader.id} was not seen to lead all the time. Measure again.`];
-  return scribes.flatMap(({ id }) => (isAway('scribe', id) ? `Scribe ${id} did not answer all the time.` : []));
+export function absencesOf({ steps, hardware }: BenchRun): string[] {
+  const loads = steps.map(({ utilization }) => utilization);
+  return absencesIn(hardware, loads);
 }
 
 /** What a reader must know before trusting the answers. */
@@ -182,8 +181,8 @@ export function warningsOf(run: BenchRun): string[] {
       return `The disk of ${id} on ${host} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
     }),
     ...(run.machine ? refusalsOf(run.machine) : []),
-    ...(run.election === undefined ? absencesOf(run) : [run.election]),
-    ...answers.flatMap(noiseOf),
+    ...absencesOf(run),
+    ...answers.filter((it) => isSearched(run, it)).flatMap(noiseOf),
     ...(isFixed(run) ? steps.flatMap(ofLoad) : []),
   ];
 }

@@ -30,8 +30,6 @@ export interface BenchRun {
   sustained?: { readonly dropSecond: number | null; readonly hardware: Hardware | null };
   /** Only with a state machine of the user's. */
   readonly machine?: MachineCosts;
-  /** What a fleet has to say of an election during the run. */
-  readonly election?: string;
   /** False if it was told to stop early, or if a load had only failures. */
   isComplete: boolean;
   /** Null if nothing was read back. */

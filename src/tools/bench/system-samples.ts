@@ -1,8 +1,7 @@
 /** Notes in each second of a load what went on around it, so that a report can say why a second was slow. It must cost next to nothing. */
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { totalCpuSeconds } from '../load/cpu.ts';
-import { OtherPrograms } from '../load/other-programs.ts';
+import { startCpuMeter } from '../load/cpu.ts';
 
 export interface SystemSample {
   /** CPU time of the load and of the servers on this machine. */
@@ -19,18 +18,16 @@ export class SystemSampler {
   readonly seconds: SystemSample[] = [];
   readonly #pids: readonly number[];
   readonly #delays = monitorEventLoopDelay({ resolution: RESOLUTION_MILLIS });
-  #others: OtherPrograms;
-  #cpuSeconds = 0;
+  #readCpu: ReturnType<typeof startCpuMeter>;
 
   constructor(pids: readonly number[]) {
     this.#pids = pids;
-    this.#others = new OtherPrograms(pids);
+    this.#readCpu = startCpuMeter(pids);
   }
 
   secondEnds(): void {
     this.seconds.push({
-      cpuSeconds: totalCpuSeconds(this.#pids) - this.#cpuSeconds,
-      othersShare: this.#others.share,
+      ...this.#readCpu(),
       blockedMicros: Math.max(0, Math.round(this.#delays.max / 1000) - RESOLUTION_MILLIS * 1000),
     });
     this.secondBegins();
@@ -42,8 +39,7 @@ export class SystemSampler {
 
   secondBegins(): void {
     this.#delays.enable();
-    this.#cpuSeconds = totalCpuSeconds(this.#pids);
-    this.#others = new OtherPrograms(this.#pids);
+    this.#readCpu = startCpuMeter(this.#pids);
     this.#delays.reset();
   }
 }

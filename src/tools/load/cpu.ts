@@ -1,5 +1,6 @@
 /** Reads the CPU time of processes from /proc, to show when a system gets low latency by burning CPU. */
 import { readFileSync } from 'node:fs';
+import { processorTimes } from '../../net/status/threads.ts';
 
 /** Clock ticks per second in /proc/PID/stat: 100 on every Linux that Node.js supports. */
 const TICKS_PER_SECOND = 100;
@@ -17,3 +18,14 @@ function cpuSeconds(pid: number): number {
 }
 
 export const totalCpuSeconds = (pids: readonly number[]): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+
+/** Returns a function that tells what these processes have used since now, and which share of the processors other programs have. */
+export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
+  const [before, ownBefore] = [processorTimes(), totalCpuSeconds(pids)];
+  return () => {
+    const [now, own] = [processorTimes(), totalCpuSeconds(pids) - ownBefore];
+    const spent = (time: keyof typeof now): number => now[time] - before[time];
+    const others = (spent('busyMillis') - spent('stolenMillis') - 1000 * own) / (spent('totalMillis') || 1);
+    return { cpuSeconds: own, othersShare: Math.min(1, Math.max(0, others)) };
+  };
+}

@@ -42,6 +42,9 @@ export interface LoadOptions {
   readonly signal?: AbortSignal;
 }
 
+/** For loads that a tool chooses. Leaders refuse synthetic load when twice as much waits. */
+export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
+
 /** Milliseconds that a caller pauses after a failed call, so that it does not flood an overloaded system. */
 const AFTER_FAILURE_MILLIS = 5;
 

@@ -1,6 +1,8 @@
 /** How much of the processors and disks a load has used, from two readings of each process. */
+
 import type { Usage } from '../../net/rpc/probes.ts';
 import { stagesBetween } from '../../node/worker/health/stages.ts';
+import type { Hardware } from './hardware.ts';
 
 export interface Reading {
   readonly id: string;
@@ -57,3 +59,15 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
       written: { bytes: written('bytes'), syncs: written('syncs') },
     };
   });
+
+/** A server that has failed during one of these loads would pass for a slower cluster, or for a disk whose credit is spent. */
+export function absencesIn({ leader, scribes }: Hardware, loads: readonly (readonly Utilization[])[]): string[] {
+  const isAway = (role: string, id: string): boolean =>
+    loads.some((load) => !load.some((it) => it.id === id && it.roles[0] === role));
+  if (leader === null) return [];
+  if (isAway('leader', leader.id))
+    return [
+      `${leader.id} on ${leader.host} was not seen to lead all the time, so the figures may include an election and one more hop. Measure again.`,
+    ];
+  return scribes.flatMap(({ id }) => (isAway('scribe', id) ? `Scribe ${id} did not answer all the time.` : []));
+}

@@ -1,7 +1,7 @@
 /** Asks the servers what they and their hosts use. The machine of the clients may be another, and says nothing about them. */
 import { workerAt } from '../../net/address.ts';
+import { type Peer, Peers } from '../../net/rpc/peers.ts';
 import { askUsage, type Usage } from '../../net/rpc/probes.ts';
-import { withConnection } from '../../net/rpc/status-queries.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import type { Servers } from './target.ts';
 
@@ -19,11 +19,17 @@ export class HostWatch {
     roundTripMillis: null as number | null,
   };
   readonly #servers: Servers;
+  readonly #peers: Peers;
   readonly #last = new Map<string, Usage>();
   #scribes: readonly string[] = [];
 
   constructor(servers: Servers) {
     this.#servers = servers;
+    this.#peers = new Peers(servers.access);
+  }
+
+  close(): void {
+    this.#peers.close();
   }
 
   /** Faults may change the members. */
@@ -34,20 +40,21 @@ export class HostWatch {
 
   async sample(seconds: number): Promise<void> {
     const { busyShares } = this.found;
-    const [from, { workers, access }] = [busyShares.length, this.#servers];
+    const from = busyShares.length;
     while (busyShares.length < Math.round(seconds)) busyShares.push(0);
-    const ask = (address: string) =>
-      withConnection(address, access, async (connection) => {
-        const [start, before] = [performance.now(), this.#last.get(address)?.processors];
-        const usage = await askUsage(connection);
-        if (usage === null) return 0;
-        this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
-        this.#last.set(address, usage);
-        const { busyMillis, totalMillis } = usage.processors;
-        if (before === undefined || totalMillis <= before.totalMillis) return 0; // it counts from the boot
-        return Math.round((100 * (busyMillis - before.busyMillis)) / (totalMillis - before.totalMillis)) / 100;
-      }).catch(() => 0);
-    const shares = await Promise.all([...workers.map(workerAt), ...this.#scribes].map(ask));
+    const ask = async (peer: Peer): Promise<number> => {
+      const [start, before] = [performance.now(), this.#last.get(peer.address)?.processors];
+      const usage = await askUsage(peer);
+      if (usage === null) return 0;
+      this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
+      this.#last.set(peer.address, usage);
+      const { busyMillis, totalMillis } = usage.processors;
+      if (before === undefined || totalMillis <= before.totalMillis) return 0; // it counts from the boot
+      return Math.round((100 * (busyMillis - before.busyMillis)) / (totalMillis - before.totalMillis)) / 100;
+    };
+    const shares = await Promise.all(
+      this.#peers.at([...this.#servers.workers.map(workerAt), ...this.#scribes]).map(ask),
+    );
     busyShares.fill(Math.min(1, Math.max(0, ...shares)), from, Math.round(seconds));
   }
 

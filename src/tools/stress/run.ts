@@ -105,6 +105,7 @@ class Stress {
       if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.healthy?.());
     } finally {
       clearInterval(sampling);
+      this.#hosts.close();
       await this.#each((it) => it.close(this.#verdict === 'valid'));
     }
     return {

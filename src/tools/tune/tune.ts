@@ -8,12 +8,13 @@ import { median } from '../../base/median.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { Limit } from '../bench/limit.ts';
 import { failedCalls, measureTarget } from '../bench/report.ts';
+import { startCpuMeter } from '../load/cpu.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
-import { runLoad, type Target } from '../load/load.ts';
-import { OtherPrograms } from '../load/other-programs.ts';
+import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
+import { absencesIn, utilizationBetween } from '../load/utilization.ts';
 import { type Range, rangeOfMedian, spread } from './figures.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
@@ -107,8 +108,8 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   /** What the chosen load waits for most; null if nothing tells. */
   readonly limit: Limit | null;
   readonly hardware: Hardware;
-  /** What a fleet has to say of an election during the run. */
-  readonly election?: string;
+  /** A sentence for each server that has failed or lost the lead meanwhile. */
+  readonly absences: readonly string[];
   /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
   readonly othersShare: number;
   /** How far the throughput at the chosen load differed from round to round, as a part of it. */
@@ -141,8 +142,6 @@ const LIMIT_PART = 0.01;
 
 const BATCHES = [1, 8, 64, 512];
 const MAX_OUTSTANDING = 4096;
-/** Workers and logs refuse calls when 64 MiB of them wait. Stay far below. */
-const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 const MAX_BYTES_PER_CALL = 1024 * 1024;
 /** About what a command and its place in a batch need besides the value. */
 const BYTES_AROUND_VALUE = 48;
@@ -241,8 +240,9 @@ export class Tuning {
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
+    const before = await subject.system.readings();
     this.#start = performance.now();
-    const others = new OtherPrograms(subject.system.pids);
+    const readCpu = startCpuMeter(subject.system.pids);
     this.#tell('warming up');
     await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(valueBytes, isMachine(subject) ? [1] : BATCHES);
@@ -286,10 +286,11 @@ export class Tuning {
       choice: isBetter ? { ...choice, point: tried } : choice,
       limit,
       hardware,
+      absences: absencesIn(hardware, [utilizationBetween(before, await subject.system.readings())]),
       settings,
       abRun,
       applied,
-      othersShare: others.share,
+      othersShare: readCpu().othersShare,
       spread: spread(again.find(({ load }) => isSameLoad(load, choice.point))?.throughputs ?? []),
       isComplete: this.#isComplete,
       environment,
@@ -409,14 +410,14 @@ export class Tuning {
     const { subject } = this.#options;
     const { load } = series;
     const signal = this.#signal;
-    let others = new OtherPrograms(subject.system.pids);
+    let readCpu = startCpuMeter(subject.system.pids);
     const onStart = (): void => {
-      others = new OtherPrograms(subject.system.pids);
+      readCpu = startCpuMeter(subject.system.pids);
     };
     const recorded = await this.#attempt(async () =>
       runLoad(this.#targetOf(load), { ...load, rate: null, warmupSeconds, seconds, onStart, signal }),
     );
-    if (recorded !== null && !signal.aborted) series.add(recorded, others.share);
+    if (recorded !== null && !signal.aborted) series.add(recorded, readCpu().othersShare);
   }
 
   /** Reports the progress once a second. */

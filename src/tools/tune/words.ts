@@ -80,8 +80,8 @@ export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   return { text, isSure, advised: kind === 'behind' || kind === 'kept' ? setting : null };
 }
 
-export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRunning, election }: TuneReport) {
-  const found = election === undefined ? [] : [election];
+export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRunning, absences }: TuneReport) {
+  const found = [...absences];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
   // The servers of a running cluster count as other programs.

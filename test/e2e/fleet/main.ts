@@ -16,7 +16,7 @@ import { guide, guideWithMachine } from './guide.ts';
 import type { Host } from './host.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { CLUSTER, Operator, secondsSince } from './operator.ts';
-import { movedLead, options } from './options.ts';
+import { lostConnection, movedLead, options } from './options.ts';
 import { isolate } from './shell.ts';
 import { activityOn, everythingOn } from './traces.ts';
 import { tuned } from './tuned.ts';
@@ -242,6 +242,7 @@ const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise
   'guide-machine': { hasOnlySsh: true, run: guideWithMachine },
   options: { hasOnlySsh: true, run: options },
   moved: { hasOnlySsh: true, run: movedLead },
+  disconnected: { hasOnlySsh: true, run: lostConnection },
   network: {
     delayMillis: 2,
     run: async (hosts) => assert.equal(await fiveCommands(hosts, POWER_LOSS), 'link-latency'),

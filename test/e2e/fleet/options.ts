@@ -1,5 +1,8 @@
-/** What `fleet up` sets is in force, and `bench` makes its load where the lead has moved. */
+/** What `fleet up` sets is in force, `bench` makes its load where the lead has moved, and its report outlasts ssh. */
+
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { EXIT } from '../../../src/cli/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { sh } from '../../../src/tools/fleet/shell.ts';
 import type { Host } from './host.ts';
@@ -52,6 +55,19 @@ export async function movedLead(hosts: Hosts): Promise<void> {
   await stopWorker(leader);
   const { stdout, stderr } = await bench.finished;
   assert.match(stderr, new RegExp(`the load is made on ${leader.name}, which leads`));
-  for (const text of [stdout + stderr, operator.read('bench.html')])
-    assert.match(text, new RegExp(`an election during this run: ${leader.name} led at first, and vm[23] in the end`));
+  for (const text of [stdout, operator.read('bench.html')])
+    assert.match(text, new RegExp(`on ${leader.name} was not seen to lead all the time`));
+}
+
+export async function lostConnection(hosts: Hosts): Promise<void> {
+  const operator = new Operator(hosts);
+  await operator.fleetUp();
+  const bench = operator.start(`bench ${CLUSTER} --sustain 10 --out sustain.json`);
+  await until('some seconds of load', () => /^[5-9] s /m.test(bench.printed.stderr) || undefined);
+  // Both the session and the connection that it shares, which has renamed itself.
+  execFileSync('pkill', ['-f', `^ssh[ :].*${hosts.folder}`]);
+  const { code, stdout } = await bench.finished;
+  assert.equal(code, EXIT.foundWrong);
+  assert.match(stdout, /Stopped early/);
+  assert.ok(JSON.parse(operator.read('sustain.json')).answers[0].value > 0);
 }

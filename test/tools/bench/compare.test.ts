@@ -57,6 +57,7 @@ test('a gate fails a run that proves nothing', () => {
     failuresOf([steady, { name: 'new', run: { ...steady.run, ...change } }], 0.9).join();
   assert.match(failure({ isComplete: false }), /Stopped early/);
   assert.match(failure({ answers: steady.run.answers.slice(1) }), /Throughput.*not measured/);
+  assert.match(failure({ steps: [{ ...steady.run.steps[0], utilization: [] }] }), /not seen to lead/);
   assert.match(failure({ readBack: { ...steady.run.readBack, found: 1 } }), /Writes lost/);
 });
 

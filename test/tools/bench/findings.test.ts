@@ -16,8 +16,11 @@ test('a run warns of other programs, of a slow disk that the quorum hides, and o
   const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(warnings({ steps: [{ ...run.steps[0]!, samples }] }), /^Other programs used 50 %/);
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
-  assert.match(warnings({ answers: [{ ...rate, range: [94, 130] }] }), /cannot be expected to agree within 20 %/);
-  assert.equal(warnings({ answers: [{ ...rate, range: [94, 112] }] }), '');
+  assert.match(
+    warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 130] }] }),
+    /cannot be expected to agree within 20 %/,
+  );
+  assert.equal(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 112] }] }), '');
 });
 
 test('a run warns of a leader or scribe that was away during one of its loads', async () => {
@@ -28,7 +31,7 @@ test('a run warns of a leader or scribe that was away during one of its loads', 
       ...run,
       steps: [step, { ...step, utilization: step.utilization.filter((it) => it.id !== id) }],
     }).join();
-  assert.match(without('w1'), /^w1 was not seen to lead/);
+  assert.match(without('w1'), /^w1 on vm1 was not seen to lead/);
   assert.match(without('b'), /^Scribe b did not answer/);
 });
 

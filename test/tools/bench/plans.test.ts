@@ -42,6 +42,12 @@ test('a stall of three trials, whenever it comes, costs little, or shows in the 
   }
 });
 
+test('after a stall that has failed five long trials, the search climbs again', async () => {
+  let long = 0;
+  const { value } = await search((rate, _, length) => (length < 1 || ++long > 5) && rate <= 16_000);
+  assert.ok(value > 0.7 * 16_000, `${value}`);
+});
+
 test('a rate that holds only for a moment is not the answer, and the range shows the doubt', async () => {
   const { value, range } = await search((rate, _, length) => rate <= (length > 1 ? 20_000 : 40_000));
   assert.ok(value <= 20_000 && range![1] > 30_000, `${value} in ${range}`);

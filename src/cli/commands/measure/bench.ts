@@ -390,7 +390,10 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
       others,
     });
   } finally {
-    await allEnded([subject, ...others].map((one) => one.close()));
+    // A system that has failed under the load cannot remove it either, and that is when its report matters.
+    await allEnded([subject, ...others].map((one) => one.close())).catch((error: Error) =>
+      context.note(`what was written may not have been removed: ${error.message}`),
+    );
   }
 }
 

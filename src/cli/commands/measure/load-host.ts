@@ -13,6 +13,7 @@ import { machineAt } from '../../options/shared.ts';
 import { note, printable, progressLine } from '../../output.ts';
 
 const HERE = 'here';
+const SAVE_SECONDS = 20;
 
 export const loadOn: Option<string | undefined> = {
   kind: 'single',
@@ -41,6 +42,8 @@ export interface Job {
   readonly version: string;
   readonly command: 'bench' | 'tune';
   readonly settings: object;
+  /** Where the result is saved too, in case that the connection does not last. */
+  readonly file: string;
   readonly names: HostNames;
 }
 
@@ -72,18 +75,13 @@ function parsed<T = JobLine>(text: string): T | null {
   }
 }
 
-interface Lead {
-  readonly host: Host;
-  readonly term: number;
-}
-
 /** Asks on the hosts, because only ssh may get through to them. Null if none knows of a leader. */
-async function findLead(fleet: Fleet): Promise<Lead | null> {
+async function findLead(fleet: Fleet): Promise<Host | null> {
   for (const asked of fleet.hosts) {
     const { stdout } = await asked.scriptorium(['status', '--cluster', 'cluster.json', '--json']);
-    const status = parsed<{ leader: string | null; term: number }>(stdout.trim().split('\n').at(-1)!);
+    const status = parsed<{ leader: string | null }>(stdout.trim().split('\n').at(-1)!);
     const host = fleet.workers.find(({ id }) => id === status?.leader)?.host;
-    if (host !== undefined) return { host, term: status!.term };
+    if (host !== undefined) return host;
   }
   return null;
 }
@@ -108,36 +106,42 @@ async function bring(host: Host, option: 'machine' | 'calls', given: string | un
   return path;
 }
 
-/** What a reader of the figures must know if there was an election meanwhile; else null. */
-function describeMove(loaded: Host, before: Lead | null, after: Lead | null): string | null {
-  if (before === null || after?.term === before.term) return null;
-  const where = `${before.host.name} led at first, and ${after?.host.name ?? 'nobody'} in the end`;
-  return `There was an election during this run: ${where}. The load stayed on ${loaded.name}, so the figures may include a pause and one more hop: run it again.`;
+/** The job stops when its connection ends, as by Ctrl-C, which `ssh` gets too. It then needs a moment to save what it has. */
+async function savedResult(host: Host, file: string): Promise<unknown> {
+  const script = sh`for _ in $(seq ${SAVE_SECONDS}); do [ -e ${file} ] && break; sleep 1; done; cat ${file}`;
+  return parsed<unknown>((await host.run(script)).stdout.trim().split('\n').at(-1)!);
 }
 
 async function runJob(host: Host, job: Job, context: RunContext): Promise<unknown> {
   const { signal } = context;
   let last: JobLine = {};
+  let hasBegun = false;
   const onLine = (line: string): void => {
     const told = parsed(line) ?? {};
     if (typeof told.note === 'string') context.note(printable(told.note));
     if (typeof told.progress === 'string') context.progress(printable(told.progress));
+    hasBegun ||= told.progress !== undefined;
     if (told.result !== undefined || told.error !== undefined) last = told;
   };
   const { stderr } = await host.scriptorium([JOB_COMMAND, JSON.stringify(job)], { onLine, signal });
   if (last.result !== undefined) return last.result;
   if (last.error !== undefined)
     throw new ScriptoriumError(last.error.code, printable(`on ${host.name}: ${last.error.message}`));
+  // Until the job has begun, the file may be that of an earlier one.
+  if (hasBegun) context.note(`${job.command}: the connection to ${host.name} has ended; fetching what was measured`);
+  const saved = hasBegun ? await savedResult(host, job.file) : null;
+  if (saved !== null) return saved;
+  const remedy = hasBegun ? `if it still runs, it leaves one there in ${job.file}` : 'or give --load-on';
   if (signal.aborted)
     throw new ScriptoriumError('ABORTED', `told to stop: the load on ${host.name} ends, and there is no report`);
   throw new ScriptoriumError(
     'UNREACHABLE',
-    `the load on ${host.name} ended without a report (${lastLines(stderr)}): see fleet status, or give --load-on`,
+    `the load on ${host.name} has sent no report (${lastLines(stderr)}): see fleet status; ${remedy}`,
   );
 }
 
 /** Runs `measure` here, or the same command on a host if the cluster is a fleet. Its result must survive JSON. */
-export async function measureWhereAsked<Settings extends Placed, Result extends object>(
+export async function measureWhereAsked<Settings extends Placed, Result>(
   command: Job['command'],
   settings: Settings,
   signal: AbortSignal,
@@ -169,13 +173,13 @@ export async function measureWhereAsked<Settings extends Placed, Result extends 
     if (fleet === null || settings.loadOn === HERE) return await measure(settings, context);
     const named = namedHost(fleet, settings);
     const lead = await findLead(fleet);
-    const host = named ?? lead?.host;
-    if (host === undefined)
+    const host = named ?? lead;
+    if (host === null)
       throw new ScriptoriumError(
         'NO_LEADER',
         'no host is found to lead, so nothing was measured: see `fleet status`, or give --load-on',
       );
-    context.note(`${command}: the load is made on ${host.name}${host === lead?.host ? ', which leads' : ''}`);
+    context.note(`${command}: the load is made on ${host.name}${host === lead ? ', which leads' : ''}`);
     const there = {
       ...settings,
       cluster: host.path('cluster.json'),
@@ -183,12 +187,8 @@ export async function measureWhereAsked<Settings extends Placed, Result extends 
       machine: await bring(host, 'machine', settings.machine),
       calls: await bring(host, 'calls', settings.calls),
     };
-    const result = (await runJob(host, { version: VERSION, command, settings: there, names }, context)) as Result;
-    const election = describeMove(host, lead, await findLead(fleet));
-    if (election === null) return result;
-    return 'report' in result
-      ? { ...result, report: { ...(result.report as object), election } }
-      : { ...result, election };
+    const file = host.path('logs', `${command}.json`);
+    return (await runJob(host, { version: VERSION, command, settings: there, file, names }, context)) as Result;
   } finally {
     endLine();
   }

@@ -1,7 +1,9 @@
 /** The part of `bench` and `tune` that runs on a host of a fleet. They start it through ssh, and read its lines of JSON. */
 
+import { rm } from 'node:fs/promises';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
+import { replaceFile } from '../../../ops/operator/files/directories.ts';
 import { defineCommand, EXIT, exitCodeOf } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, jsonText } from '../../options/options.ts';
@@ -12,18 +14,21 @@ import { measureTuning } from './tune.ts';
 
 const tell = (line: JobLine): void => printJson(line);
 
-function measure({ version, command, settings, names = {} }: Partial<Job>): Promise<unknown> {
+async function measure({ version, command, settings, file, names }: Job): Promise<unknown> {
   if (version !== VERSION)
     throw badOption(`it has version ${VERSION}, not ${version}: nothing was measured; run fleet upgrade`);
   // If nobody reads the progress, whoever asked for the load is gone.
   const unread = new AbortController();
   process.stdout.once('error', () => unread.abort());
-  return (command === 'tune' ? measureTuning : measureAll)(settings as never, {
+  await rm(file, { force: true });
+  const result = await (command === 'tune' ? measureTuning : measureAll)(settings as never, {
     signal: AbortSignal.any([abortedWhenToldToStop(), unread.signal]),
     names,
     note: (note) => tell({ note }),
     progress: (progress) => tell({ progress }),
   });
+  await replaceFile(file, JSON.stringify(result)).catch(() => {}); // a full disk must not cost the result
+  return result;
 }
 
 export const measureJob = defineCommand({

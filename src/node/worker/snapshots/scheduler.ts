@@ -54,6 +54,7 @@ export class SnapshotScheduler {
   /** Since when no scribe has that snapshot whole; null if one has. */
   #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
+  #isRebuilding = false;
 
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
@@ -61,6 +62,11 @@ export class SnapshotScheduler {
     this.#repeated = periodicJob(worker.troubles, 'it cannot tell whether a snapshot is due', POLL_MILLIS, () =>
       this.#poll(),
     );
+  }
+
+  /** True while some worker rebuilds the state for a snapshot that is due. Beside a heavy load, that takes long. */
+  get isRebuilding(): boolean {
+    return this.#isRebuilding;
   }
 
   stop(): void {
@@ -134,6 +140,7 @@ export class SnapshotScheduler {
     const endThrottle = this.#throttleWrites(enough);
     try {
       const small = triesSmall ? await this.#snapshots.takeSmall() : null;
+      this.#isRebuilding = small === null && this.#worker.host.copy === null;
       const snapshot = small ?? (await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied()));
       this.#covered = Math.max(this.#covered, snapshot.id.index);
       this.#lostSince = null;
@@ -147,6 +154,7 @@ export class SnapshotScheduler {
       this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };
       if (!signal.aborted) options.log.warn({ error: String(error) }, 'no snapshot was stored; the log keeps growing');
     } finally {
+      this.#isRebuilding = false;
       endThrottle();
     }
   }

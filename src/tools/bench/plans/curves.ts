@@ -1,6 +1,8 @@
 /** What `bench` does without flags: one write at a time, the highest rates of small records, and the most bytes of large ones. */
+import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatMicros, formatSize } from '../../../base/format.ts';
+import { MAX_BYTES_IN_FLIGHT } from '../../load/load.ts';
 import type { Scan } from '../../load/subject.ts';
 import { answerOf } from '../answer.ts';
 import { bestOf } from '../findings.ts';
@@ -24,8 +26,6 @@ export const LARGE = { batch: 1, valueBytes: 64 * 1024, outstanding: 64, rate: n
 export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
 
 const MEBIBYTE = 1024 * 1024;
-/** Leaders refuse synthetic load when twice as much waits. */
-const MAX_BYTES_IN_FLIGHT = 16 * MEBIBYTE;
 const MAX_CALLS_IN_FLIGHT = 16_384;
 const TRIALS_IN_RUN = 120;
 /** A shorter trial would mostly measure its beginning. */
@@ -33,6 +33,8 @@ const CALLS_IN_TRIAL = 8;
 const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
 const QUEUE_SECONDS = 3;
 const LOWEST_CALLS_PER_SECOND = 20;
+/** Waiting for snapshots may lengthen a run by this share. */
+const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
 export const boundedCalls = ({ batch, valueBytes }: Calls, wanted: number): number =>
   Math.ceil(Math.min(wanted, MAX_CALLS_IN_FLIGHT, MAX_BYTES_IN_FLIGHT / (batch * valueBytes)));
@@ -99,9 +101,22 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
   }
 }
 
+/** A snapshot that one load has begun is done in seconds without a load, but would fail many trials in a row. */
+function betweenSnapshots(bench: Bench, seconds: number): Bench {
+  const isRebuilding = async () => (await bench.system.readings()).some(({ usage }) => usage.isRebuilding);
+  let polls = (1000 * seconds * SNAPSHOT_WAIT.share) / SNAPSHOT_WAIT.pollMillis;
+  const measure: Bench['measure'] = async (...load) => {
+    for (; polls > 0 && !bench.signal.aborted && (await isRebuilding()); polls -= 1)
+      await pause(SNAPSHOT_WAIT.pollMillis);
+    return await bench.measure(...load);
+  };
+  return { ...bench, measure };
+}
+
 export const curves =
   ({ p99Micros, seconds, calls }: CurveOptions): Plan =>
-  async (bench) => {
+  async (given) => {
+    const bench = betweenSnapshots(given, seconds);
     const { run, measure, note } = bench;
     run.p99Micros = p99Micros;
     let trial = seconds / TRIALS_IN_RUN;

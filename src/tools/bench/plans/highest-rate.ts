@@ -27,7 +27,8 @@ const rateAt = (level: number): number => Number((10 ** (level / LEVELS_PER_DECA
 const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.log10(rate));
 
 const STRIDE = 4;
-const PROOFS = 6;
+/** Beyond the maximum, the search goes on only while it has no rate, or no miss above it. */
+const PROOFS = { min: 6, max: 12 };
 const PROOF_LENGTH = 4;
 /** Only misses up to so many times the highest rate tell why it is the highest. Far above, something else may give way. */
 const NEAR = 2.1;
@@ -66,9 +67,15 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     latencyMicros.p99 <= p99Micros ? levelOf(closedRate) - STRIDE : lowest,
   );
   const proofs: typeof trials = [];
-  const isBracketed = (): boolean =>
-    proofs.some((it) => !it.isKept && it.level >= (highestOf(proofs)?.level ?? Infinity));
-  for (let stride = STRIDE; proofs.length < PROOFS || !isBracketed(); ) {
+  const isBracketed = (): boolean => {
+    const best = highestOf(proofs);
+    if (best === undefined) return false;
+    const isAbove = (it: typeof best): boolean => !it.isKept && it.level >= best.level;
+    if (proofs.length >= PROOFS.max) return proofs.some(isAbove);
+    // What has failed the trials before the best one may be over.
+    return proofs.slice(proofs.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
+  };
+  for (let stride = STRIDE; proofs.length < PROOFS.min || !isBracketed(); ) {
     const isKept = await isKeptAt(level, PROOF_LENGTH);
     proofs.push(trials.at(-1)!);
     if (!isKept && level === lowest) break;

@@ -1,0 +1,25 @@
+/** What a benchmark takes from a server's account of its own usage. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { askUsage } from '../../../src/net/rpc/probes.ts';
+import { processTimes } from '../../../src/net/status/threads.ts';
+
+const USAGE = { ...processTimes(), stages: { fsync: { 200: 3 } }, written: { bytes: 1, syncs: 1 } };
+
+const ask = (status: object) => askUsage({ address: '', call: async () => ({ kind: 'statusReply', status }) as never });
+
+test('a usage with anything but numbers in its figures counts as no answer', async () => {
+  assert.deepEqual(await ask(USAGE), USAGE);
+  for (const wrong of [
+    { nowMillis: null },
+    { processors: { totalMillis: 1 } },
+    { threads: [null] },
+    { threads: [{ id: 1, name: 'event loop', runMillis: 'long', waitMillis: 0 }] },
+    { stages: null },
+    { stages: { fsync: { slow: 3 } } },
+    { stages: { fsync: { 200: {} } } },
+    { written: { bytes: [] } },
+    { throttledMillis: 'never' },
+  ])
+    assert.equal(await ask({ ...USAGE, ...wrong }), null, JSON.stringify(wrong));
+});
