@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { NamedLogs } from '../src/apps/logs/client/named-logs.ts';
 import { pause } from '../src/base/clock.ts';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentLogger as logger } from '../src/base/log.ts';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import type { NodeSettings } from '../src/embed/servers.ts';
 import type { LogService } from '../src/index.ts';
 import { freePorts } from '../src/net/free-ports.ts';

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { DurableLog } from '../src/journal.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { roundsAsked } from './rounds.ts';

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { freePorts } from '../src/net/free-ports.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { runCommand } from '../src/tools/cluster/command.ts';

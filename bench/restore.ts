@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { encodeTransaction } from '../src/apps/kv/format.ts';
 import { pause } from '../src/base/clock.ts';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { requestSnapshot } from '../src/net/rpc/snapshots.ts';
 import { ANYBODY, connectTo, statusOver } from '../src/net/rpc/status-queries.ts';
 import { Client } from '../src/node/client/client.ts';

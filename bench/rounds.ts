@@ -1,5 +1,5 @@
 /** Measures several subjects in turn, so that all of them meet the same machine. */
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 
 /** The number of rounds that the first argument asks for. */
 export function roundsAsked(byDefault: number): number {

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 

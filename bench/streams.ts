@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { NamedLogs } from '../src/apps/logs/client/named-logs.ts';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';

@@ -3,7 +3,7 @@
  * worker are measured in turn: without certificates, the same with `ws`, and with certificates. The second tells what the library
  * costs from what encryption does. Ends with 1 if TLS costs more than 15 %.
  */
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { describeTransport } from '../src/net/links/links.ts';
 import type { ClusterOptions } from '../src/tools/cluster/cluster.ts';
 import { measureWrites, withSubjects } from './measure-writes.ts';

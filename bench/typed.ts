@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../src/apps/typed/format/calls.ts';
 import { encodeValue } from '../src/apps/typed/values/index.ts';
 import { pause } from '../src/base/clock.ts';
-import { median } from '../src/base/median.ts';
+import { median } from '../src/base/statistics.ts';
 import { machineClient } from '../src/machine.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';

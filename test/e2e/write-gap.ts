@@ -5,7 +5,7 @@
  */
 
 import { encodeCommand } from '../../src/apps/kv/format.ts';
-import { median } from '../../src/base/median.ts';
+import { median } from '../../src/base/statistics.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';

@@ -2,7 +2,7 @@
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pause, systemClock } from '../../base/clock.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
 

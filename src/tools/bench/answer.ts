@@ -1,4 +1,5 @@
 /** The figures that a run is made for, each with the range in which chance may have moved it. */
+import { mean } from '../../base/statistics.ts';
 import type { Limit } from './limit.ts';
 import type { BenchReport } from './report.ts';
 
@@ -18,8 +19,6 @@ export interface Answer {
 /** Student's t for 95 % confidence, by the number of blocks. */
 const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
 const MIN_BLOCKS = 3;
-
-export const mean = (values: readonly number[]): number => values.reduce((sum, it) => sum + it, 0) / values.length;
 
 /**
  * The 95 % confidence interval around `value`, from that figure in each second. A flush or a busy neighbour slows several

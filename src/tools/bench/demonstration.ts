@@ -61,12 +61,7 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
     if (signal.aborted) throw new ScriptoriumError('ABORTED', 'told to stop before the demonstration was over');
     const after = await awaitLeader(workers, { signal });
     const readBack = await acknowledgements.readBack(await readClusterFile(cluster.clusterFile), command);
-    return {
-      recorded,
-      leaderBefore: leader.workerId,
-      leaderAfter: after.workerId,
-      readBack,
-    };
+    return { recorded, leaderBefore: leader.workerId, leaderAfter: after.workerId, readBack };
   } finally {
     await client.close();
   }

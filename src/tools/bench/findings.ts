@@ -9,7 +9,7 @@ import {
   formatSize,
   formatSpeed,
 } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import { formatClock } from '../../ops/web/browser/data.ts';
 import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
 import { quorumDisk } from '../load/hardware.ts';
@@ -162,6 +162,11 @@ export function absencesOf({ steps, hardware }: BenchRun): string[] {
   return absencesIn(hardware, loads);
 }
 
+export const crowdingOf = (share: number): string[] =>
+  share < CROWDED
+    ? []
+    : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
+
 /** What a reader must know before trusting the answers. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
@@ -172,9 +177,7 @@ export function warningsOf(run: BenchRun): string[] {
   const ofLoad = (step: BenchReport) =>
     [...lateCallsOf(step), ...unseenOf(step)].map((it) => `${nameOf(step, steps)}: ${it}.`);
   return [
-    ...(others < CROWDED
-      ? []
-      : [`Other programs used ${formatShare(others)} of the processors. Measure again when it is quiet.`]),
+    ...crowdingOf(others),
     ...hardware.scribes.flatMap(({ id, host, disk }) => {
       if (disk === null) return hardware.leader === null ? [] : `The disk of ${id} on ${host} could not be measured.`;
       if (disk.p50Micros < SLOWER * needed) return [];

@@ -2,7 +2,9 @@
  * Bottleneck analysis, for `bench` and `tune`. A resource is named only if it was used up, or if its own time accounts for
  * that of a call. The time of a stage proves nothing: on busy processors every stage is slow.
  */
+
 import { formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
+import { sum } from '../../base/statistics.ts';
 import { THREAD_NAMES } from '../../net/status/threads.ts';
 import { type Hardware, lastOfQuorum, type ScribeHardware } from '../load/hardware.ts';
 import type { LoadOptions } from '../load/load.ts';
@@ -61,8 +63,6 @@ interface Judged {
   readonly result: Recorded;
   readonly utilization: readonly Utilization[];
 }
-
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 const useOf = ({ utilization }: Judged, scribe: ScribeHardware): Utilization | undefined =>
   utilization.find(({ id, roles }) => id === scribe.id && roles.includes('scribe'));

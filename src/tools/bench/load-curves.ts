@@ -1,7 +1,7 @@
 /** Draws latency against throughput, with a line for each size of call. */
 
 import { formatCount, formatMicros, formatSize } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { BenchRun } from './run.ts';
 
@@ -64,7 +64,8 @@ export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint
   return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
     const isNear = ({ throughput }: CurvePoint) => Math.abs(Math.log(throughput / point.throughput)) < Math.log(ALIKE);
     const alike = trials.filter((it) => it.line === point.line && isNear(it));
-    return point.isChosen ? point : { ...point, micros: median(alike.map(({ micros }) => micros))! };
+    const proof = alike.find((it) => it.isChosen && it.throughput === point.throughput);
+    return proof ?? { ...point, micros: median(alike.map(({ micros }) => micros))! };
   });
 }
 

@@ -1,6 +1,6 @@
 /** Finds the seconds of a load that stand out, and says what was seen in them. It must never name a cause that was not seen. */
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import type { BenchReport } from './report.ts';
 import type { SystemSample } from './system-samples.ts';
 

@@ -1,6 +1,7 @@
 /** Runs one load on a system and reports the results as JSON. See docs/reference/report-formats.md. */
 
 import { formatCount, formatSize } from '../../base/format.ts';
+import { sum } from '../../base/statistics.ts';
 import { totalCpuSeconds } from '../load/cpu.ts';
 import type { Hardware } from '../load/hardware.ts';
 import { type LoadOptions, runLoad, type Target } from '../load/load.ts';
@@ -9,7 +10,7 @@ import type { MeasuredSystem } from '../load/subject.ts';
 import { type Reading, type Utilization, utilizationBetween } from '../load/utilization.ts';
 import { type Limit, limitOf } from './limit.ts';
 import type { ReaderFigures } from './reader.ts';
-import { type SystemSample, SystemSampler } from './system-samples.ts';
+import { type SystemSample, startSampler } from './system-samples.ts';
 
 export type WorkloadName = 'append' | 'synthetic' | 'set' | 'kv' | 'journal' | 'machine' | 'read';
 
@@ -61,14 +62,15 @@ export async function measureTarget<Answer>(
   let cpu = 0;
   let startMillis = 0;
   const readings: Promise<readonly Reading[]>[] = [];
-  using watch = new SystemSampler(system.pids);
+  const samples: SystemSample[] = [];
+  using sampler = startSampler(system.pids);
   const result = await runLoad(target, {
     ...options,
     onStart: () => {
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();
-      watch.secondBegins();
+      sampler.take(); // of the warm-up
       options.onStart?.();
     },
     onEnd: () => {
@@ -76,7 +78,7 @@ export async function measureTarget<Answer>(
       cpu += totalCpuSeconds(system.pids);
     },
     onProgress: (recorder, second) => {
-      watch.secondEnds();
+      samples.push(sampler.take());
       options.onProgress?.(recorder, second);
     },
   });
@@ -89,7 +91,7 @@ export async function measureTarget<Answer>(
     time: new Date(performance.timeOrigin + startMillis).toISOString(),
     load: { workload, mode, outstanding, rate, batch, valueBytes, entropy },
     result,
-    samples: watch.seconds,
+    samples,
     events: events.toReversed(),
     cpuSecondsPerMillion: system.directory === null || acknowledged === 0 ? null : (cpu / acknowledged) * 1e6,
     utilization: utilizationBetween(before, after),
@@ -97,8 +99,7 @@ export async function measureTarget<Answer>(
   return { ...report, limit: limitOf(report, options.hardware) };
 }
 
-export const failedCalls = ({ errors }: Recorded): number =>
-  Object.values(errors).reduce((sum, count) => sum + count, 0);
+export const failedCalls = ({ errors }: Recorded): number => sum(Object.values(errors));
 
 /**
  * True for an open load that got 95 % of the rate which it has offered. A stall at its very end takes more than that, so

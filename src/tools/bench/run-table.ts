@@ -1,7 +1,7 @@
 /** Puts the figures of a run into tables, beside those of the disk alone. */
 
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';

@@ -14,32 +14,19 @@ export interface SystemSample {
 
 const RESOLUTION_MILLIS = 10;
 
-export class SystemSampler {
-  readonly seconds: SystemSample[] = [];
-  readonly #pids: readonly number[];
-  readonly #delays = monitorEventLoopDelay({ resolution: RESOLUTION_MILLIS });
-  #readCpu: ReturnType<typeof startCpuMeter>;
-
-  constructor(pids: readonly number[]) {
-    this.#pids = pids;
-    this.#readCpu = startCpuMeter(pids);
-  }
-
-  secondEnds(): void {
-    this.seconds.push({
-      ...this.#readCpu(),
-      blockedMicros: Math.max(0, Math.round(this.#delays.max / 1000) - RESOLUTION_MILLIS * 1000),
-    });
-    this.secondBegins();
-  }
-
-  [Symbol.dispose](): void {
-    this.#delays.disable();
-  }
-
-  secondBegins(): void {
-    this.#delays.enable();
-    this.#readCpu = startCpuMeter(this.#pids);
-    this.#delays.reset();
-  }
+export function startSampler(pids: readonly number[]): Disposable & { take(): SystemSample } {
+  const delays = monitorEventLoopDelay({ resolution: RESOLUTION_MILLIS });
+  delays.enable();
+  let readCpu = startCpuMeter(pids);
+  return {
+    /** Of the time since the last one. */
+    take() {
+      const blockedMicros = Math.max(0, Math.round(delays.max / 1000) - RESOLUTION_MILLIS * 1000);
+      const sample = { ...readCpu(), blockedMicros };
+      readCpu = startCpuMeter(pids);
+      delays.reset();
+      return sample;
+    },
+    [Symbol.dispose]: () => void delays.disable(),
+  };
 }

@@ -3,7 +3,7 @@
  * that was measured later would meet a larger state.
  */
 import { formatShare } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import type { UserMachine } from './calls.ts';
 

@@ -1,5 +1,5 @@
 /** Medians, and how far they can be trusted. */
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 
 /** Half of the figures differ from their median by more than this part of it. 0 without any. */
 export function spread(figures: readonly number[]): number {

@@ -4,7 +4,7 @@
  * short windows, so that a disturbance meets all of them alike.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
-import { median } from '../../base/median.ts';
+import { median } from '../../base/statistics.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { Limit } from '../bench/limit.ts';
 import { failedCalls, measureTarget } from '../bench/report.ts';
@@ -323,10 +323,11 @@ export class Tuning {
 
   #limitOf(load: Load, hardware: Hardware): Promise<Limit | null> {
     const { subject, seconds, valueBytes } = this.#options;
-    const options = { ...load, mode: subject.mode, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
+    const workload = isMachine(subject) ? 'machine' : 'append';
+    const window = { rate: null, warmupSeconds: 0, seconds: Math.max(this.#shortestWindow, 1, seconds * LIMIT_PART) };
+    const options = { ...load, ...window, mode: subject.mode, valueBytes, hardware, signal: this.#signal };
     return this.#attempt(async () => {
-      const window = { ...options, hardware, seconds: Math.max(this.#shortestWindow, 1, seconds * LIMIT_PART) };
-      const { limit } = await measureTarget(subject.system, this.#targetOf(load), window);
+      const { limit } = await measureTarget(subject.system, this.#targetOf(load), { ...options, workload });
       return limit.kind === 'unknown' ? null : limit;
     });
   }
@@ -429,8 +430,7 @@ export class Tuning {
   }
 }
 
-const pointsOf = (all: readonly Series[]): readonly Point[] =>
-  all.flatMap(({ point }) => (point === null ? [] : [point]));
+const pointsOf = (all: readonly Series[]): readonly Point[] => all.flatMap(({ point }) => point ?? []);
 
 /** The figures of `again`, and those of `first` for the loads that have no others. */
 function latestPoints(first: readonly Point[], again: readonly Series[]): readonly Point[] {

@@ -1,12 +1,12 @@
 /** Says in sentences what was found, and what to do with it. */
+
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
+import { crowdingOf } from '../bench/findings.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
 import { ownerOf, type Setting } from './settings.ts';
 import { isMachine, type TuneReport } from './tune.ts';
 
-/** Above this part of the processors' time, other programs distort the figures. */
-const BUSY_SHARE = 0.2;
 /** Above this difference from round to round, the choice of a load is a guess. */
 const NOISY_SPREAD = 0.1;
 
@@ -85,10 +85,7 @@ export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRu
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
   // The servers of a running cluster count as other programs.
-  if (!isRunning && othersShare > BUSY_SHARE)
-    found.push(
-      `The machine was busy: other programs used ${formatShare(othersShare)} of its processors. Repeat this when it is quiet.`,
-    );
+  if (!isRunning) found.push(...crowdingOf(othersShare));
   if (spread > NOISY_SPREAD)
     found.push(
       `The throughput differed by ${formatShare(spread)} from round to round, so take the choice as a rough one.`,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { median } from '../../../src/base/median.ts';
+import { median } from '../../../src/base/statistics.ts';
 import { MAX_CATCH_UP_READS } from '../../../src/core/limits.ts';
 import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import { median } from '../../../src/base/median.ts';
+import { median } from '../../../src/base/statistics.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';

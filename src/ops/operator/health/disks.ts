@@ -1,6 +1,6 @@
 /** Health rules: how fast and how safe the disks of the scribes are, and how much room they have. */
 import { formatBytes, formatMicros } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import { about, type Facts, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';

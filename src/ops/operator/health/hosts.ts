@@ -1,6 +1,6 @@
 /** Health rules: clocks, versions, descriptors and certificates of the servers. */
 import { formatSpan } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';
 import { type Facts, serversIn, titleOf } from './facts.ts';
 import type { Found } from './findings.ts';

@@ -1,7 +1,7 @@
 /** Health rules: whether each scribe does its part. */
 
 import { formatCount, formatMicros } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { isFenced } from '../monitor/cluster-status.ts';
 import { about, type Facts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';

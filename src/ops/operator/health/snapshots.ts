@@ -1,6 +1,6 @@
 /** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
 import { formatBytes, formatCount } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { about, CLUSTER, type Facts, leaderIn, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';

@@ -1,5 +1,5 @@
 /** What a cluster did in the last minutes, as lines over time. Made from what each server remembers of itself. */
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import type { Activity } from '../../../net/status/event-history.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { answered, type ScribeReport } from './cluster-status.ts';

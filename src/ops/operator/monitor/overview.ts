@@ -4,7 +4,7 @@
  */
 
 import { formatShare } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
 import type { Activity } from '../../../net/status/event-history.ts';
 import type { Health } from '../../../net/status/services.ts';

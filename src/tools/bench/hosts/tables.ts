@@ -53,8 +53,6 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
   };
 }
 
-export const hardwareTables = (hardware: Hardware): Table[] => [aloneTable(hardware), hostsTable(hardware)];
-
 /** Threads that ran less are left out, but for the busiest of each process. */
 const NOTABLE = 0.03;
 

@@ -1,8 +1,8 @@
 /** Keeps one heavy load up, to show what a disk does when its burst credit or its cache is spent. */
 
-import { median } from '../../../base/median.ts';
+import { mean, median } from '../../../base/statistics.ts';
 import type { Hardware } from '../../load/hardware.ts';
-import { type Answer, mean, rangeOf } from '../answer.ts';
+import { type Answer, rangeOf } from '../answer.ts';
 import { limitOf } from '../limit.ts';
 import { isKeptUp, settingOf } from '../report.ts';
 import type { Plan, Step } from '../run.ts';

@@ -2,6 +2,7 @@
  * Judges what readers see of one stream. A position is the number of messages before it. The first reader who comes to a
  * position must find the next message of some producer there, and all later ones the same message.
  */
+import { sum } from '../../../base/statistics.ts';
 import { WrongAnswer } from '../answers.ts';
 import { type Message, messageOf } from './messages.ts';
 
@@ -12,8 +13,6 @@ export interface Bookmark {
 }
 
 export const START: Bookmark = { position: 0, offset: '-1' };
-
-const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 
 export class StreamJudge {
   readonly name: string;

@@ -1,7 +1,7 @@
 /** The report of a run as a page: the verdict, throughput and latency over time, each fault as a shaded part of it. */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../../base/format.ts';
-import { median } from '../../../base/median.ts';
+import { median } from '../../../base/statistics.ts';
 import { type Chart, type ChartEvent, formatClock } from '../../../ops/web/browser/data.ts';
 import { pageOf, phraseTile, type Table, type Tile, timeAxis } from '../../../ops/web/report-page.ts';
 import type { StressResult } from '../run.ts';
