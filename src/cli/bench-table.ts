@@ -41,7 +41,9 @@ export function describeRun(run: BenchRun): string {
   const tiles = tilesOf(run);
   return paragraphs([
     describeSentences([headingOf(run)]),
-    ...tablesOf(run).map((table) => `${describeTable(table)}\n${describeSentences([table.note ?? ''])}`.trimEnd()),
+    ...tablesOf(run)
+      .filter(({ rows }) => rows.length > 0)
+      .map((table) => `${describeTable(table)}\n${describeSentences([table.note ?? ''])}`.trimEnd()),
     describeSentences(ratiosOf(run)),
     describeTiles(tiles.filter(({ isWide }) => isWide)),
     describeTiles(tiles.filter(({ isWide }) => !isWide)),

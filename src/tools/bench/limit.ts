@@ -218,13 +218,12 @@ export function limitOf(step: Judged, hardware: Hardware): Limit {
     return { ...found, remedy: 'to remove the proxy or traffic shaper between the servers of this host' };
   if (found !== undefined) return found;
   const { call, apply, disk, trips } = partsOfCall(step, hardware);
-  const [whole, ...parts] = [call, disk, trips, apply].map(formatMicros);
+  const ofCall = `of the ${formatMicros(call)} of a call`;
   if (load.workload === 'machine' && apply >= (1 - DOMINANT) * call)
-    return limit('machine', `applying took ${parts[2]} of the ${whole} of a call`);
-  return limit(
-    'unknown',
-    `nothing was used up, and of the ${whole} of a call, the disk took ${parts[0]}, round trips ${parts[1]} and applying ${parts[2]}`,
-  );
+    return limit('machine', `applying took ${formatMicros(apply)} ${ofCall}`);
+  const known = Object.entries({ 'the disk': disk, 'round trips': trips, applying: apply }).filter(([, it]) => it > 0);
+  const parts = known.map(([what, micros]) => `${what} took ${formatMicros(micros)}`).join(', ') || 'no part is known';
+  return limit('unknown', `nothing was seen to be used up, and ${ofCall}, ${parts}`);
 }
 
 /**

@@ -125,5 +125,8 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   } finally {
     await reader?.close();
   }
-  return options.signal.aborted ? run : { ...run, isComplete: !signal.aborted, readBack: await subject.readBack() };
+  // A system that has failed calls may be gone, and its report must not go with it.
+  const hasFaults = run.steps.some(({ result }) => faultsOf(result).length > 0);
+  const readBack = () => subject.readBack().catch((error) => (hasFaults ? null : Promise.reject(error)));
+  return options.signal.aborted ? run : { ...run, isComplete: !signal.aborted, readBack: await readBack() };
 }

@@ -1,13 +1,16 @@
 /** The search for the highest rate on made-up systems, and that for the step in a sustained load. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { describeRun } from '../../../src/cli/bench-table.ts';
+import { curves } from '../../../src/tools/bench/plans/curves.ts';
 import { highestRate } from '../../../src/tools/bench/plans/highest-rate.ts';
 import { dropIn, sustain } from '../../../src/tools/bench/plans/sustain.ts';
 import { runPlan } from '../../../src/tools/bench/run.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
-import { HARDWARE, madeUpStep } from './made-up-run.ts';
+import { ownReading } from '../../../src/tools/load/subject.ts';
+import { HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
 
 const [fast, slow] = [1, 100].map((millis) => madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis] }));
 
@@ -70,10 +73,29 @@ test('a step is a drop that lasts: no dip, no stall at the end, no rise and no d
   assert.equal(dropIn([]), null);
 });
 
+test('a search makes no load while the state is rebuilt for a snapshot, but does not wait for ever', async () => {
+  async function readingsBeforeLoad(rebuilding: number): Promise<number> {
+    let asked = 0;
+    const reading = ownReading();
+    const readings = async () => [{ ...reading, usage: { ...reading.usage, isRebuilding: ++asked <= rebuilding } }];
+    const unanswered = { ...fast!, result: { ...fast!.result, acknowledged: 0 } };
+    await curves({ p99Micros: 1, seconds: 2.4, calls: [{ batch: 1, valueBytes: 16 }] })({
+      run: await madeUpRun(),
+      system: { ...UNOBSERVED, readings },
+      workload: 'append',
+      signal: new AbortController().signal,
+      note() {},
+      measure: async () => unanswered,
+    });
+    return asked;
+  }
+  assert.deepEqual(await Promise.all([0, 1, Infinity].map(readingsBeforeLoad)), [1, 2, 3]);
+});
+
 test('a run ends with the first load that has only failures, and reports them', async () => {
   const refuse = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'the disk is full'));
   const target = () => ({ caller: () => refuse, acknowledged() {} });
-  const subject = { mode: 'full', system: UNOBSERVED, target, readBack: async () => null, async close() {} };
+  const subject = { mode: 'full', system: UNOBSERVED, target, readBack: refuse, async close() {} };
   const plan = sustain({ outstanding: 1, batch: 1, valueBytes: 16, rate: null, seconds: 3, warmupSeconds: 0 });
   const silent = { note() {}, progress() {}, signal: new AbortController().signal };
   const run = await runPlan(subject, plan, { ...silent, workload: 'append', entropy: 0, others: [], reader: false });

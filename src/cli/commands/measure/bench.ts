@@ -4,11 +4,12 @@ import { access, constants, stat, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
-import { isScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
+import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
 import { verdictOf } from '../../../tools/bench/findings.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
@@ -167,6 +168,18 @@ const TMPFS = 0x01021994;
 /** Directory for temporary clusters: `tmpdir()`, or the current directory if `tmpdir()` is in memory (tmpfs). */
 export const defaultDiskDirectory = async (): Promise<string> =>
   (await statfs(tmpdir())).type === TMPFS ? process.cwd() : tmpdir();
+
+/** The logs and snapshots of three scribes take two thirds of this. Other programs may need the last of a disk. */
+const NEEDED_GIB = 3;
+
+export async function checkSpace(directory: string): Promise<void> {
+  const free = await freeBytes(directory); // if it is unknown, whoever makes the files says best what is wrong
+  if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
+  throw new ScriptoriumError(
+    'NO_SPACE',
+    `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured; give another --dir`,
+  );
+}
 
 /** Whether the user has chosen the loads, or asks for what only goes with a few fixed ones. */
 const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: BenchSettings): boolean =>
@@ -377,6 +390,7 @@ async function measureMachine(
 
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
+  if (!isFixed(settings) && !isJoined(settings)) await checkSpace(parentDirectory);
   const machine = await machineOf(settings);
   if (machine !== null) return await measureMachine(machine, settings, parentDirectory, context);
   const subject = await openSubject(settings, parentDirectory, context);

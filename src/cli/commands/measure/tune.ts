@@ -2,7 +2,6 @@
 
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
 import { aloneTable } from '../../../tools/bench/hosts/tables.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
@@ -37,7 +36,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, note, print } from '../../output.ts';
-import { basePort, checkWritable, defaultDiskDirectory } from './bench.ts';
+import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
@@ -119,15 +118,6 @@ function printReport(report: TuneReport): void {
   print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
   const file = settingsFileOf(report);
   if (file !== null) print(`\n${file}`);
-}
-
-/** The logs and snapshots of three scribes take two thirds of this. Other programs may need the last of a disk. */
-const NEEDED_GIB = 3;
-
-async function checkSpace(directory: string): Promise<void> {
-  const free = await freeBytes(directory); // if it is unknown, whoever makes the files says best what is wrong
-  if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
-  throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
 }
 
 type TuneSettings = Settings<typeof options>;

@@ -41,6 +41,7 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
     `${it.id} on ${it.host}`,
     ...quorumCells({ ...hardware, scribes: [it], commitQuorum: 1 }),
   ]);
+  const measured = rows.filter(([, ...cells]) => cells.some(Boolean));
   const links =
     leader === null
       ? ''
@@ -49,7 +50,7 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
     title: `Disks and links alone, ${when} the load`,
     note: `Disks: durable writes of 4 KiB, one at a time, and of 1 MiB for the bandwidth.${links}`,
     head: [`alone, ${when}`, ...ALONE],
-    rows: scribes.length === 1 ? rows : [...rows, [`a quorum of ${commitQuorum}`, ...quorumCells(hardware)]],
+    rows: scribes.length === 1 ? measured : [...rows, [`a quorum of ${commitQuorum}`, ...quorumCells(hardware)]],
   };
 }
 
