@@ -23,6 +23,8 @@ import type { BenchRun } from './run.ts';
 
 /** Other programs that use this share of the processors distort a measurement. */
 const CROWDED = 0.2;
+/** So does a hypervisor that takes this share: it stops a thread for milliseconds at a time. */
+const STOLEN = 0.05;
 /** Loads with this part of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
 /** Two runs agree if one has at most so many times the figure of the other. */
@@ -167,6 +169,14 @@ export const crowdingOf = (share: number): string[] =>
     ? []
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
+function stealTimeOf(run: BenchRun): string[] {
+  const all = answeringSteps(run).flatMap(({ utilization }) => utilization);
+  const [worst] = all.sort((one, other) => other.processors.stolen - one.processors.stolen);
+  if (worst === undefined || worst.processors.stolen < STOLEN) return [];
+  const taken = `up to ${formatShare(worst.processors.stolen)} of the processors of ${worst.host}`;
+  return [`The hypervisor took ${taken} (steal time), so another run may differ.`];
+}
+
 /** What a reader must know before trusting the answers. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
@@ -178,6 +188,7 @@ export function warningsOf(run: BenchRun): string[] {
     [...lateCallsOf(step), ...unseenOf(step)].map((it) => `${nameOf(step, steps)}: ${it}.`);
   return [
     ...crowdingOf(others),
+    ...stealTimeOf(run),
     ...hardware.scribes.flatMap(({ id, host, disk }) => {
       if (disk === null) return hardware.leader === null ? [] : `The disk of ${id} on ${host} could not be measured.`;
       if (disk.p50Micros < SLOWER * needed) return [];

@@ -113,18 +113,9 @@ function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
     events,
     series: [{ name: title, values }],
   });
-  return [
-    chart(
-      'Written',
-      'MiB/s',
-      seconds.map(({ acknowledged }) => (acknowledged * steps[0]!.load.valueBytes) / 2 ** 20),
-    ),
-    chart(
-      'Latency (p99)',
-      'µs',
-      seconds.map(({ p99Micros }) => p99Micros || null),
-    ),
-  ];
+  const written = seconds.map(({ acknowledged }) => (acknowledged * steps[0]!.load.valueBytes) / 2 ** 20);
+  const latencies = seconds.map(({ p99Micros }) => p99Micros || null);
+  return [chart('Written', 'MiB/s', written), chart('Latency (p99)', 'µs', latencies)];
 }
 
 function chartsOf(run: BenchRun): Chart[] {

@@ -70,13 +70,8 @@ export async function removeFleet(fleet: Fleet, progress: Progress): Promise<voi
   await onEach(fleet.hosts, async (host) => {
     progress(host, (await clearHost(fleet, host)) ? `removed ${host.root}` : `has no ${host.root}`);
   });
-  for (const name of [
-    'cluster.json',
-    'ca',
-    'tls',
-    ...fleet.workerFiles,
-    ...fleet.servers.map(({ id }) => join(id, 'tls')),
-  ])
+  const certificates = ['ca', 'tls', ...fleet.servers.map(({ id }) => join(id, 'tls'))];
+  for (const name of ['cluster.json', ...certificates, ...fleet.workerFiles])
     await rm(join(fleet.home, name), { recursive: true, force: true });
   await rm(fleetFileIn(fleet.home));
   for (const folder of [...fleet.servers.map(({ id }) => join(fleet.home, id)), join(fleet.home, 'files'), fleet.home])

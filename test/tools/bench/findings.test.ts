@@ -8,13 +8,17 @@ import type { BenchReport } from '../../../src/tools/bench/report.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 
-test('a run warns of other programs, of a slow disk that the quorum hides, and of a rate that will not repeat', async () => {
+test('a run warns of other programs, of steal time, of a slow disk that the quorum hides, and of a rate that will not repeat', async () => {
   const run = await madeUpRun({ outstanding: 1, millis: [1], callsPerSecond: 10 });
   const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
   const samples = [{ cpuSeconds: 1, othersShare: 0.5, blockedMicros: 0 }];
   const scribes = HARDWARE.scribes.map((it) => (it.id === 'b' ? { ...it, disk: { ...DISK, p50Micros: 9000 } } : it));
   const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(warnings({ steps: [{ ...run.steps[0]!, samples }] }), /^Other programs used 50 %/);
+  const utilization = run.steps[0]!.utilization.map((it) =>
+    it.id === 'c' ? { ...it, processors: { busy: 0.5, stolen: 0.12 } } : it,
+  );
+  assert.match(warnings({ steps: [{ ...run.steps[0]!, utilization }] }), /^The hypervisor took up to 12 % .* of vm3/);
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
   assert.match(
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 130] }] }),

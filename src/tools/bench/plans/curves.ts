@@ -41,7 +41,7 @@ export const boundedCalls = ({ batch, valueBytes }: Calls, wanted: number): numb
 
 /** A snapshot may drop the start of the log just when a scan begins. */
 const endIfDropped = (error: ScriptoriumError) =>
-  error.code === 'RANGE_GONE' ? { done: true } : Promise.reject(error);
+  error.code === 'RANGE_GONE' ? { done: true, value: 0 } : Promise.reject(error);
 
 /** Each call reads a mebibyte, and at the end of the log begins anew. */
 async function measureReads(
@@ -56,11 +56,8 @@ async function measureReads(
     let bytes = 0;
     return async () => {
       for (let ends = 0; bytes < MEBIBYTE; ) {
-        const { done, value = 0 } = (await scans[reader]!.next().catch(endIfDropped)) as IteratorResult<
-          number,
-          undefined
-        >;
-        bytes += value;
+        const { done, value } = await scans[reader]!.next().catch(endIfDropped);
+        bytes += value ?? 0;
         if (done && ++ends > 3) throw new ScriptoriumError('RANGE_GONE', 'too little of the log is left to be read');
         if (done) scans[reader] = scan(reader + ends - 1); // a scribe that lags may have no log
       }
