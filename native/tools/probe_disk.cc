@@ -19,6 +19,8 @@ constexpr uint32_t kDepths[] = {1, 2, 4, 8};
 constexpr uint32_t kMinWrites = 3;
 // Filling the file may take as long as so many measurements.
 constexpr uint64_t kFillMeasurements = 10;
+// A throttle hands out its budget in slices of up to 100 ms, and the rows that tell the bandwidth must span several.
+constexpr uint64_t kBandwidthMeasurements = 5;
 
 double MicrosBetween(Clock::time_point from, Clock::time_point to) {
   return std::chrono::duration<double, std::micro>(to - from).count();
@@ -104,7 +106,8 @@ Result<DiskProbe> ProbeDisk(FileSystem& files, const std::string& directory, Pro
       for (const uint32_t depth : kDepths) {
         if (depth > 1 && mode != WriteMode::kRing) continue;
         ProbedWrites row{mode, depth, std::max(size, alignment), 0, 0, 0, CheckSynced(volume.value(), mode)};
-        if (row.status.ok()) Measure(files, scratch, bytes.data(), length, &row);
+        const uint64_t times = size == kSizes[3] && depth >= kDepths[2] ? kBandwidthMeasurements : 1;
+        if (row.status.ok()) Measure(files, scratch, bytes.data(), {length.writes, times * length.millis}, &row);
         probe.rows.push_back(row);
       }
     }

@@ -26,6 +26,7 @@ struct DiskProbe {
 };
 
 // Each measurement ends after so many writes, or soon after so many milliseconds, unless these are 0.
+// Those of the bandwidth get several times as long.
 struct ProbeLength {
   uint32_t writes;
   uint64_t millis;

@@ -129,7 +129,7 @@ export function repairAnyDirectory(directory: string, cut: CutPlace | null): Pro
 /** Each row is the result of one speed test: `inFlight` parallel writes of `bytes` bytes. `failure`: why it failed. */
 export type DiskProbe = NativeDiskProbe;
 
-/** A probe that takes about a second on a fast disk, and only a few on a slow one. */
+/** A probe that takes a second or two on a fast disk, and only a few on a slow one. */
 export const QUICK_PROBE = [200, 50] as const;
 
 /**
