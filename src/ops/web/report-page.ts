@@ -21,7 +21,7 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
   /** How strongly to colour each cell, from 0 to 1, to make the table a heat map. */
   readonly shades?: readonly (readonly number[])[];
-  /** A value for each row, drawn as a bar at its end. */
+  /** A value for each row, drawn as a bar at its end. The largest fills the width, and a share only if it is 1. */
   readonly bars?: readonly number[];
   /** For each row: whether it is the answer, or only there for comparison. */
   readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];
@@ -85,7 +85,7 @@ function tableOf({ title, note, head, rows, shades, bars, emphasis, isHalf }: Ta
     const kind = isNumberColumn(rows, at) ? 'number' : longest > PROSE_LENGTH ? 'prose' : 'name';
     return longest === 0 ? [] : [{ name, at, kind }];
   });
-  const longestBar = Math.max(...(bars ?? [])) || 1;
+  const longestBar = Math.max(1, ...(bars ?? []));
   const barOf = (value: number | undefined): string =>
     value === undefined
       ? ''

@@ -18,7 +18,7 @@ export interface Answer {
 
 /** Student's t for 95 % confidence, by the number of blocks. */
 const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
-const MIN_BLOCKS = 3;
+export const MIN_RANGE_SECONDS = 3;
 
 /**
  * The 95 % confidence interval around `value`, from that figure in each second. A flush or a busy neighbour slows several
@@ -29,7 +29,7 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
   const start = (block: number): number => Math.round((block * seconds.length) / length);
   const blocks = Array.from({ length }, (_, block) => mean(seconds.slice(start(block), start(block + 1))));
   const middle = mean(blocks);
-  if (length < MIN_BLOCKS || middle === 0) return null;
+  if (length < MIN_RANGE_SECONDS || middle === 0) return null;
   const error = Math.sqrt(mean(blocks.map((block) => (block / middle - 1) ** 2)) / (length - 1));
   const factor = Math.exp(STUDENT[length]! * error);
   return [value / factor, value * factor];

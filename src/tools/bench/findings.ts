@@ -152,11 +152,9 @@ function unseenOf({ reader }: BenchReport): string[] {
 
 function noiseOf(answer: Answer): string[] {
   const { value, range } = answer;
-  if (value === 0 || range === null) return [];
-  if (Math.max(value / range[0], range[1] / value) < AGREEING) return [];
-  return [
-    `${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ranged from ${formatRange(answer)}.`,
-  ];
+  if (value === 0 || (range !== null && Math.max(value / range[0], range[1] / value) < AGREEING)) return [];
+  const why = range === null ? 'were too short: give more --seconds' : `ranged from ${formatRange(answer)}`;
+  return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
 }
 
 export function absencesOf({ steps, hardware }: BenchRun): string[] {

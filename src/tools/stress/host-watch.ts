@@ -12,7 +12,7 @@ type MemorySample = Readonly<
 
 export class HostWatch {
   readonly found = {
-    /** For each second, how busy the processors of the busiest host that answered were, from 0 to 1. */
+    /** For each second, how busy the processors of the busiest host that answered were, up to 1; 0 if none did. */
     busyShares: [] as number[],
     memory: [] as MemorySample[],
     /** The shortest, from the clients to a server. */

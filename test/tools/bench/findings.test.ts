@@ -24,6 +24,7 @@ test('a run warns of other programs, of steal time, of a slow disk that the quor
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 130] }] }),
     /cannot be expected to agree within 20 %/,
   );
+  assert.match(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: null }] }), /trials were too short/);
   assert.equal(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 112] }] }), '');
 });
 

@@ -12,9 +12,11 @@ import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import { HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
 
-const [fast, slow] = [1, 100].map((millis) => madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis] }));
+const [fast, slow] = [1, 100].map((millis) =>
+  madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
+);
 
-function search(holds: (rate: number, trial: number, length: number) => boolean) {
+function search(holds: (rate: number, trial: number, length: number) => boolean, kept = fast!) {
   let trial = 0;
   return highestRate({
     p99Micros: 50_000,
@@ -22,7 +24,7 @@ function search(holds: (rate: number, trial: number, length: number) => boolean)
     closed: { ...slow!, result: { ...slow!.result, throughput: 16_000 } },
     lowestRate: 20,
     measure: async (rate, length) =>
-      holds(rate, trial++, length) ? { ...fast!, load: { ...fast!.load, rate: 1 } } : slow!,
+      holds(rate, trial++, length) ? { ...kept, load: { ...kept.load, rate: 1 } } : slow!,
   });
 }
 
@@ -54,6 +56,11 @@ test('after a stall that has failed five long trials, the search climbs again', 
 test('a rate that holds only for a moment is not the answer, and the range shows the doubt', async () => {
   const { value, range } = await search((rate, _, length) => rate <= (length > 1 ? 20_000 : 40_000));
   assert.ok(value <= 20_000 && range![1] > 30_000, `${value} in ${range}`);
+});
+
+test('a rate from trials of a second has no range, so that no comparison trusts it', async () => {
+  const brief = madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [1] });
+  assert.equal((await search((rate) => rate <= 16_000, brief)).range, null);
 });
 
 test('if no rate keeps the p99, the answer is none, with its limit', async () => {

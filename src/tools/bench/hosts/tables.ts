@@ -63,15 +63,15 @@ export function threadsTable(utilization: readonly Utilization[], load: string):
   );
   return {
     title: `Processors by thread: ${load}`,
-    note: 'Shares of the time. A thread that always runs or waits for a processor can do no more.',
-    head: ['host', 'busy', 'process', 'thread', 'running', 'waiting'],
+    note: 'Shares of the time; the bar is that of running. A thread that always runs or waits for a processor can do no more.',
+    head: ['process', 'thread', 'running', 'waiting', 'host', 'host busy'],
     rows: threads.map(({ host, processors, id, roles, name, running, waiting }) => [
-      host,
-      formatShare(processors.busy),
       id === 'load' ? id : `${id} (${roles.join(', ')})`,
       name,
       formatShare(running),
       formatShare(waiting),
+      host,
+      formatShare(processors.busy),
     ]),
     bars: threads.map(({ running }) => running),
   };

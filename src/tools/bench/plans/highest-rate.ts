@@ -5,7 +5,7 @@
  */
 
 import type { Hardware } from '../../load/hardware.ts';
-import type { Answer } from '../answer.ts';
+import { type Answer, MIN_RANGE_SECONDS } from '../answer.ts';
 import { type Limit, limit, whyMissed } from '../limit.ts';
 import { type BenchReport, isKeptUp } from '../report.ts';
 
@@ -89,7 +89,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   return {
     unit: 'writes/s',
     value: isKept ? rateAt(found) : 0,
-    range: [isKept ? rateAt(floor - 1) : 0, rateAt(ceiling + 1)],
+    // Shorter trials agree with each other while the servers' code is still being compiled, and not with the next run.
+    range: step.result.seconds < MIN_RANGE_SECONDS ? null : [isKept ? rateAt(floor - 1) : 0, rateAt(ceiling + 1)],
     time: step.time,
     limit: commonLimit(misses.map((it) => whyMissed(it.step, closed, hardware, p99Micros))),
   };

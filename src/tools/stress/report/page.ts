@@ -139,12 +139,14 @@ function tilesOf(result: StressResult): Tile[] {
   ];
 }
 
+const busyOf = ({ busyShare }: SlowShare): string => (busyShare === 0 ? 'unknown' : formatShare(busyShare));
+
 function limitOf([largest]: readonly SlowShare[]): string[] {
   if (largest === undefined) return [];
   const { waitsFor, remedy } = explainSlowCalls(largest);
   return [
     `What limits p99: calls wait for ${waitsFor}. Of the slowest 1 % of the calls, the largest group (${formatShare(largest.share)}) ended ` +
-      `${whenOf(largest)}, while the processors of the busiest host were ${formatShare(largest.busyShare)} busy. What would help: ${remedy}. ` +
+      `${whenOf(largest)} (load of the busiest host: ${busyOf(largest)}). What would help: ${remedy}. ` +
       'The table “The slowest 1 % of the calls” has the other groups.',
   ];
 }
@@ -252,7 +254,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
         head: ['ended', 'share', 'busiest host', 'calls wait for', 'what would help'],
         rows: slowest.map((group) => {
           const { waitsFor, remedy } = explainSlowCalls(group);
-          return [whenOf(group), formatShare(group.share), formatShare(group.busyShare), waitsFor, remedy];
+          return [whenOf(group), formatShare(group.share), busyOf(group), waitsFor, remedy];
         }),
       },
       {

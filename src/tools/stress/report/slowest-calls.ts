@@ -11,7 +11,7 @@ export interface SlowShare {
   readonly fault: string | null;
   /** Part of all calls that took at least as long as p99, from 0 to 1. */
   readonly share: number;
-  /** How busy the processors were on average when these calls ended, from 0 to 1. */
+  /** How busy the processors were on average when these calls ended, up to 1; 0 if no server has told. */
   readonly busyShare: number;
 }
 
@@ -33,7 +33,7 @@ export function slowestCallsOf({
   faults,
   busyShares,
 }: Pick<StressResult, 'recorded' | 'faults' | 'busyShares'>): SlowShare[] {
-  const groups = new Map<string | null, { readonly count: number; readonly busy: number }>();
+  const groups = new Map<string | null, Record<'count' | 'told' | 'busy', number>>();
   let total = 0;
   for (const [second, { histogram }] of perSecond.entries()) {
     const slow = countsOf(histogram).reduce(
@@ -42,11 +42,12 @@ export function slowestCallsOf({
     );
     if (slow === 0) continue;
     const fault = faultAt(faults, second);
-    const { count, busy } = groups.get(fault) ?? { count: 0, busy: 0 };
-    groups.set(fault, { count: count + slow, busy: busy + slow * (busyShares[second] ?? busyShares.at(-1) ?? 0) });
+    const { count, told, busy } = groups.get(fault) ?? { count: 0, told: 0, busy: 0 };
+    const share = busyShares[second] ?? 0;
+    groups.set(fault, { count: count + slow, told: share > 0 ? told + slow : told, busy: busy + slow * share });
     total += slow;
   }
   return [...groups]
-    .map(([fault, { count, busy }]) => ({ fault, share: count / total, busyShare: busy / count }))
+    .map(([fault, { count, told, busy }]) => ({ fault, share: count / total, busyShare: busy / (told || 1) }))
     .sort((left, right) => right.share - left.share);
 }
