@@ -21,7 +21,7 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
   /** How strongly to colour each cell, from 0 to 1, to make the table a heat map. */
   readonly shades?: readonly (readonly number[])[];
-  /** A value for each row, drawn as a bar at its end. The largest fills the width, and a share only if it is 1. */
+  /** A value for each row, drawn as a bar at its end. The full width stands for the largest value, or for 1 if all are below it. */
   readonly bars?: readonly number[];
   /** For each row: whether it is the answer, or only there for comparison. */
   readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];

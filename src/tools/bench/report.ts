@@ -70,7 +70,7 @@ export async function measureTarget<Answer>(
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();
-      sampler.take(); // of the warm-up
+      sampler.take(); // discards the warm-up
       options.onStart?.();
     },
     onEnd: () => {

@@ -19,7 +19,7 @@ function cpuSeconds(pid: number): number {
 
 export const totalCpuSeconds = (pids: readonly number[]): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
 
-/** Returns a function that tells what these processes have used since now, and which share of the processors other programs have. */
+/** Returns a function that tells, from this call on, the CPU time of these processes, and other programs' share of the processors. */
 export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
   const [before, ownBefore] = [processorTimes(), totalCpuSeconds(pids)];
   return () => {

@@ -83,6 +83,7 @@ test('a step is a drop that lasts: no dip, no stall at the end, no rise and no d
 test('a search makes no load while the state is rebuilt for a snapshot, but does not wait for ever', async () => {
   async function readingsBeforeLoad(rebuilding: number): Promise<number> {
     let asked = 0;
+    let askedAtLoad = -1;
     const reading = ownReading();
     const readings = async () => [{ ...reading, usage: { ...reading.usage, isRebuilding: ++asked <= rebuilding } }];
     const unanswered = { ...fast!, result: { ...fast!.result, acknowledged: 0 } };
@@ -92,9 +93,12 @@ test('a search makes no load while the state is rebuilt for a snapshot, but does
       workload: 'append',
       signal: new AbortController().signal,
       note() {},
-      measure: async () => unanswered,
+      async measure() {
+        askedAtLoad = asked;
+        return unanswered;
+      },
     });
-    return asked;
+    return askedAtLoad;
   }
   assert.deepEqual(await Promise.all([0, 1, Infinity].map(readingsBeforeLoad)), [1, 2, 3]);
 });

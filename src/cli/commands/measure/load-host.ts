@@ -75,11 +75,13 @@ function parsed<T = JobLine>(text: string): T | null {
   }
 }
 
+const parsedLastLine = <T>(text: string): T | null => parsed<T>(text.trim().split('\n').at(-1)!);
+
 /** Asks on the hosts, because only ssh may get through to them. Null if none knows of a leader. */
 async function findLead(fleet: Fleet): Promise<Host | null> {
   for (const asked of fleet.hosts) {
     const { stdout } = await asked.scriptorium(['status', '--cluster', 'cluster.json', '--json']);
-    const status = parsed<{ leader: string | null }>(stdout.trim().split('\n').at(-1)!);
+    const status = parsedLastLine<{ leader: string | null }>(stdout);
     const host = fleet.workers.find(({ id }) => id === status?.leader)?.host;
     if (host !== undefined) return host;
   }
@@ -109,7 +111,7 @@ async function bring(host: Host, option: 'machine' | 'calls', given: string | un
 /** The job stops when its connection ends, as by Ctrl-C, which `ssh` gets too. It then needs a moment to save what it has. */
 async function savedResult(host: Host, file: string): Promise<unknown> {
   const script = sh`for _ in $(seq ${SAVE_SECONDS}); do [ -e ${file} ] && break; sleep 1; done; cat ${file}`;
-  return parsed<unknown>((await host.run(script)).stdout.trim().split('\n').at(-1)!);
+  return parsedLastLine((await host.run(script)).stdout);
 }
 
 async function runJob(host: Host, job: Job, context: RunContext): Promise<unknown> {

@@ -30,7 +30,7 @@ const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 /** Within these bounds, the scrubber rests a hundred times as long as its pass took. */
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
-/** No more counts for each read, besides its bytes: a stall of a second must not put the next pass off for minutes. */
+/** A read adds at most this to the time of a pass, besides that for its bytes: a stall must not put the next pass off for minutes. */
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round ends after so long, lest a snapshot that the log waits for stand behind all packs. */
 const ROUND_MILLIS = 5000;

@@ -72,7 +72,7 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     if (best === undefined) return false;
     const isAbove = (it: typeof best): boolean => !it.isKept && it.level >= best.level;
     if (proofs.length >= PROOFS.max) return proofs.some(isAbove);
-    // What has failed the trials before the best one may be over.
+    // Misses before the best trial do not count: the stall that caused them may be over.
     return proofs.slice(proofs.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
   };
   for (let stride = STRIDE; proofs.length < PROOFS.min || !isBracketed(); ) {
