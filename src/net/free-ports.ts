@@ -7,7 +7,8 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
 
-const LOWEST = 10_000;
+/** `fetch` and browsers refuse some ports, of which 10080 is the highest: https://fetch.spec.whatwg.org/#port-blocking */
+const LOWEST = 10_100;
 const EPHEMERAL = '/proc/sys/net/ipv4/ip_local_port_range';
 
 const BLOCK_PORTS = 100;
@@ -48,7 +49,7 @@ export async function reservePortBlock(): Promise<number> {
 const unused: number[] = [];
 
 /**
- * For tests: `count` free ports of 127.0.0.1, which no other caller gets while this process runs.
+ * For tests: `count` free ports of 127.0.0.1, which `fetch` accepts, and no other caller gets while this process runs.
  * @example const [port] = await freePorts(1);
  * @throws An Error if no block of 100 ports is free.
  */
