@@ -114,15 +114,17 @@ export class Cluster extends LocalCluster {
 
   /** Resolves when a worker leads, and all others follow it. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
-    const cluster = await Cluster.create(options);
+    return await (await Cluster.create(options)).formOrEnd();
+  }
+
+  protected async formOrEnd(): Promise<this> {
     try {
-      await cluster.startAll();
-      await cluster.agreedLeader();
+      await this.form();
     } catch (error) {
-      await cluster.end();
+      await this.end();
       throw error;
     }
-    return cluster;
+    return this;
   }
 
   /** Starts a cluster for the time of `use`. */
@@ -270,12 +272,16 @@ export class Cluster extends LocalCluster {
     });
   }
 
-  /** Workers that start together may both stand for election. The first leader then lasts only a moment. */
-  protected async agreedLeader(): Promise<void> {
+  /** Waits for all workers to agree: two that start together may both stand, and the first leader then lasts only a moment. */
+  protected async form(): Promise<void> {
+    await this.startAll();
     await until('a leader that all workers follow', async () => {
       const leader = await this.leader();
       const statuses = await Promise.all(this.workers.map(({ id }) => this.workerStatus(id)));
       return statuses.every((it) => it?.leader?.workerId === leader.id && it.role !== 'candidate') || undefined;
+    }).catch(async (cause: Error) => {
+      const roles = this.workers.map(async ({ id }) => `${id}: ${(await this.workerStatus(id))?.role ?? 'no status'}`);
+      throw new Error([cause.message, ...(await Promise.all(roles)), this.output()].join('\n'), { cause });
     });
   }
 

@@ -44,21 +44,13 @@ export class NodeCluster extends Cluster {
     });
     const workers = nodes.map((node) => ({ ...node, admin: `${node.http}/worker`, redis: '' }));
     const layout = { clusterId: '', directory, scribes, workers };
-    const cluster = new NodeCluster(layout, { ...options, program, tls: true }, scratch, disk);
-    try {
-      await cluster.#form();
-      return cluster;
-    } catch (error) {
-      await cluster.end();
-      throw error;
-    }
+    return await new NodeCluster(layout, { ...options, program, tls: true }, scratch, disk).formOrEnd();
   }
 
-  async #form(): Promise<void> {
+  protected override async form(): Promise<void> {
     writeFileSync(this.#secretFile, randomHex(32), { mode: 0o600 });
     await this.startRelays();
-    await this.startAll();
-    await this.agreedLeader();
+    await super.form();
     const where = ['--peers', this.#peers.join(), '--secret-file', this.#secretFile, '--out-dir', this.directory];
     await mustRun(['certificate', 'from-secret', 'stress', '--role', 'admin', ...where]);
     this.clusterId = (await readClusterFile(this.clusterFile)).clusterId;
