@@ -14,7 +14,7 @@ import type { Latencies } from '../load/latencies.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
-import { absencesIn, utilizationBetween } from '../load/utilization.ts';
+import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
 import { type Range, rangeOfMedian, spread } from './figures.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
@@ -223,6 +223,8 @@ export class Tuning {
   readonly #signal: AbortSignal;
   /** By the commands per call. Each holds a mebibyte of prepared values. */
   readonly #targets: Target<unknown>[] = [];
+  /** From before each round, since a scribe may be away for only a part of the time. */
+  readonly #readings: (readonly Reading[])[] = [];
   #start = performance.now();
   #toldAt = -1;
   #shortestWindow = SHORTEST_WINDOW_SECONDS;
@@ -240,7 +242,6 @@ export class Tuning {
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
-    const before = await subject.system.readings();
     this.#start = performance.now();
     const readCpu = startCpuMeter(subject.system.pids);
     this.#tell('warming up');
@@ -276,6 +277,8 @@ export class Tuning {
     const { settings, abRun } = await this.#compareSettings(tried);
     const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
+    const last = await subject.system.readings();
+    const used = this.#readings.map((before) => utilizationBetween(before, last));
     return {
       schema: TUNE_SCHEMA,
       workload: subject.workload,
@@ -286,7 +289,7 @@ export class Tuning {
       choice: isBetter ? { ...choice, point: tried } : choice,
       limit,
       hardware,
-      absences: absencesIn(hardware, [utilizationBetween(before, await subject.system.readings())]),
+      absences: absencesIn(hardware, used),
       settings,
       abRun,
       applied,
@@ -389,6 +392,7 @@ export class Tuning {
     const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / Math.max(MIN_ROUNDS, 2 * minRounds);
     const window = Math.max(this.#shortestWindow, Math.min(LONGEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
     for (let round = 1; all.some(worthwhile); round += 1) {
+      this.#readings.push(await this.#options.subject.system.readings());
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
         const hasEnough = minRounds > 0 ? round > minRounds : all.some(({ point }) => point !== null);
         if ((hasEnough && performance.now() >= end) || this.#signal.aborted) {

@@ -5,6 +5,9 @@ import { setImmediate } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
+import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
+import { ownReading } from '../../../src/tools/load/subject.ts';
+import type { Reading } from '../../../src/tools/load/utilization.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import {
@@ -112,12 +115,17 @@ describe('tune', () => {
 const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
 
 /** Tunes a subject that answers at once, and fails when it is asked for calls of this size. */
-function tuneFailingAt(failingBatch: number, failures: unknown[]): Promise<TuneReport> {
+function tuneFailingAt(
+  failingBatch: number | null,
+  failures: unknown[],
+  observed: Partial<Tunable['system']> = {},
+  seconds = 20,
+): Promise<TuneReport> {
   const subject: Tunable = {
     mode: 'made up',
     workload: 'append',
     isRunning: true,
-    system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null },
+    system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null, ...observed },
     target({ batch }) {
       if (batch === failingBatch) throw FULL;
       return { caller: () => () => setImmediate(), acknowledged: () => {} };
@@ -130,7 +138,7 @@ function tuneFailingAt(failingBatch: number, failures: unknown[]): Promise<TuneR
     subject,
     goal: null,
     valueBytes: 256,
-    seconds: 20,
+    seconds,
     signal: new AbortController().signal,
     onProgress: () => {},
     onFailure: (error) => failures.push(error),
@@ -150,6 +158,18 @@ test('a failure ends tuning with a report of the loads that were measured', () =
 
 test('a failure before the first result is the error of tuning', async () => {
   await assert.rejects(tuneFailingAt(1, []), FULL);
+});
+
+test('a scribe that is away only in the middle of tuning is named', async () => {
+  let asked = 0;
+  async function readings(): Promise<Reading[]> {
+    const { host, usage } = ownReading();
+    const leader: Reading = { id: 'w1', host, roles: ['leader'], usage: { ...usage, leadingTerm: 2 } };
+    return ++asked === 2 ? [leader] : [leader, { id: LOCAL_LOG, host, roles: ['scribe'], usage }];
+  }
+  const hardware = async () => ({ ...(await localHardware(null)), leader: { id: 'w1', host: 'here' } });
+  const { absences } = await tuneFailingAt(null, [], { readings, hardware }, 1);
+  assert.deepEqual(absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
 });
 
 test('terminal, page, code and settings file say one thing about the settings, whatever the verdict', () => {
