@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { mountMemory } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
 import { succeed } from './program.ts';
@@ -65,4 +66,14 @@ test('a regression ends with 5 at a gate, and a report of something else with 2'
 
 test('a report that could not be written is refused before the load', async () => {
   assert.match((await scriptorium('bench', '--out', folder)).stderr, /^scriptorium: BAD_OPTION: .* is a directory/);
+});
+
+test('a search and tuning refuse a disk that they might fill, and write nothing to it', async (context) => {
+  const small = temporaryDirectory();
+  if (!mountMemory(context, small, 2 ** 20)) return;
+  for (const command of ['bench', 'tune']) {
+    const { stderr } = await scriptorium(command, '--dir', small, '--allow-buffered');
+    assert.match(stderr, /^scriptorium: NO_SPACE: .* less than 3 GiB free: nothing was measured/m);
+  }
+  assert.deepEqual(readdirSync(small), []);
 });

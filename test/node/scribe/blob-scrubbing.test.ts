@@ -1,0 +1,37 @@
+/** When a scribe reads its blobs again, to find damage. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { systemClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
+import { BlobRepair } from '../../../src/node/scribe/blobs/repair.ts';
+
+/** The pause after a pass over one blob, whose small reads take these times on a made-up clock. */
+async function pauseAfter(context: TestContext, readMillis: readonly number[]): Promise<number> {
+  let now = 0;
+  context.mock.method(systemClock, 'now', () => now);
+  const timers = context.mock.method(systemClock, 'setTimer', () => () => {});
+  async function verify(_id: unknown, throttle: (bytes: number) => Promise<unknown>): Promise<void> {
+    for (const millis of readMillis) {
+      now += millis;
+      await throttle(1);
+    }
+  }
+  const repair = new BlobRepair({
+    options: { troubles: new Troubles(silentLogger), logStart: () => 0 },
+    labels: { all: [{ id: 'blob' }], find: () => undefined },
+    files: { packs: [], verify, folder: { scrub: async () => {} } },
+  } as never);
+  await setImmediate();
+  repair.stop();
+  return timers.mock.calls.at(-1)!.arguments[0]!;
+}
+
+test('a long pass is followed by a pause a hundred times as long', async (context) => {
+  assert.equal(await pauseAfter(context, Array(1000).fill(10)), 2000 + 100 * 10_000);
+});
+
+test('one stall does not put the next pass off for minutes', async (context) => {
+  assert.equal(Math.round(await pauseAfter(context, [10_000])), 12_000);
+});
