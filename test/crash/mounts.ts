@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
+import { missing } from '../harness/missing.ts';
 
 const run = promisify(execFile);
 const MEBIBYTE = 1 << 20;

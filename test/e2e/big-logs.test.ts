@@ -15,8 +15,8 @@ import { logsFigures } from '../../src/apps/logs/server/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { missing } from '../harness/missing.ts';
 import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;

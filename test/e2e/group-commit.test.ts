@@ -7,8 +7,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { missing } from '../harness/missing.ts';
 
 const OUTSTANDING = 1000;
 const ENTRIES = 50_000;

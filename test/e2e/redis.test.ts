@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { missing, runCommand } from '../../src/tools/cluster/command.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { missing } from '../harness/missing.ts';
 
 import { assertRefused } from './refusals.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chromium, type Page } from 'playwright-core';
-import { missing } from '../../src/tools/cluster/command.ts';
+import { missing } from './missing.ts';
 
 export const NEEDS_BROWSER = { skip: missing('chromium') };
 

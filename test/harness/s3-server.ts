@@ -6,9 +6,9 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { freePorts } from '../../src/net/free-ports.ts';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { missing } from './missing.ts';
 
 export const S3_KINDS = ['minio', 'seaweedfs'] as const;
 export type S3Kind = (typeof S3_KINDS)[number];

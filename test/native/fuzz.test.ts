@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { missing } from '../../src/tools/cluster/command.ts';
+import { missing } from '../harness/missing.ts';
 import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { build, programsOf, runScript } from './programs.ts';
 

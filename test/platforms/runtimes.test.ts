@@ -1,8 +1,8 @@
 /** Bun and Deno as clients, and with a journal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
+import { missing } from '../harness/missing.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
 

@@ -17,9 +17,9 @@ import {
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { DurableLog } from '../../src/journal.ts';
-import { missing } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { missing } from '../harness/missing.ts';
 import { mount, mountMemory, undoAfter } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { formattedDirectory, freshJournal, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';

@@ -1,5 +1,5 @@
 /** Runs a command to its end, as a shell would: what it printed and how it ended. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { environment, PROGRAM } from './server-process.ts';
 
@@ -27,10 +27,4 @@ export const scriptorium = (...args: readonly string[]): Promise<Finished> =>
 export async function mustRun(args: readonly string[], program = PROGRAM): Promise<void> {
   const { code, stderr } = await runCommand(process.execPath, program, ...args);
   if (code !== 0) throw new Error(`${args[0]}: ${stderr}`);
-}
-
-/** Why a test that needs `program` is skipped, or false. In CI nothing is skipped: the test fails there instead. */
-export function missing(program: string): string | false {
-  if (process.env.CI !== undefined || spawnSync('which', [program]).status === 0) return false;
-  return `${program} is not installed`;
 }

@@ -1,5 +1,6 @@
 /** Reads the CPU time of processes from /proc, to show when a system gets low latency by burning CPU. */
 import { readFileSync } from 'node:fs';
+import { sum } from '../../base/statistics.ts';
 import { processorTimes } from '../../net/status/threads.ts';
 
 /** Clock ticks per second in /proc/PID/stat: 100 on every Linux that Node.js supports. */
@@ -17,7 +18,7 @@ function cpuSeconds(pid: number): number {
   }
 }
 
-export const totalCpuSeconds = (pids: readonly number[]): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+export const totalCpuSeconds = (pids: readonly number[]): number => sum(pids.map(cpuSeconds));
 
 /** Returns a function that tells, from this call on, the CPU time of these processes, and other programs' share of the processors. */
 export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {

@@ -5,6 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { mean } from '../../base/statistics.ts';
 import { type Recorded, Recorder } from './recorder.ts';
 
 /** What is measured. */
@@ -219,8 +220,8 @@ class Load<Answer> {
 
 function isSteady(windows: readonly number[]): boolean {
   const last = windows.slice(-STEADY_WINDOWS);
-  const mean = last.reduce((sum, count) => sum + count, 0) / last.length;
-  return last.length === STEADY_WINDOWS && last.every((count) => Math.abs(count - mean) <= STEADY_DIFFERENCE * mean);
+  const level = mean(last);
+  return last.length === STEADY_WINDOWS && last.every((count) => Math.abs(count - level) <= STEADY_DIFFERENCE * level);
 }
 
 export const runLoad = <Answer>(target: Target<Answer>, options: LoadOptions): Promise<Recorded> =>

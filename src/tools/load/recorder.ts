@@ -3,6 +3,7 @@
  * acknowledgement. Latency counts from the moment at which a call was due. If the load could not make the call in time,
  * because it waited for others, that wait is part of the latency (it would otherwise be omitted when it matters most).
  */
+import { sum } from '../../base/statistics.ts';
 import { type Latencies, LatencyHistogram } from './latencies.ts';
 
 export interface Second {
@@ -72,7 +73,7 @@ export class Recorder {
   }
 
   get failed(): number {
-    return Object.values(this.#errors).reduce((sum, count) => sum + count, 0);
+    return sum(Object.values(this.#errors));
   }
 
   acknowledge(entries: number, dueMillis: number, sentMillis: number, nowMillis: number): void {

@@ -2,6 +2,7 @@
 import { pathToFileURL } from 'node:url';
 import { loadSequences, Trials } from '../../apps/testing/check/trials.ts';
 import { releaseOf } from '../../apps/typed/release/release.ts';
+import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { bundleModule, portableHash } from '../../node/machine/bundle.ts';
 import { importCalls, refuse } from './calls-module.ts';
@@ -39,7 +40,7 @@ export async function loadMachine({ machine, calls, allowRandomCommands, seed = 
   );
   return {
     module,
-    meanBytes: Math.ceil(sizes.reduce((sum, size) => sum + size) / sizes.length),
+    meanBytes: Math.ceil(mean(sizes)),
     copy,
     isTyped: typed !== null,
     canSnapshot,

@@ -6,8 +6,8 @@ import { userInfo } from 'node:os';
 import { type TestContext, test } from 'node:test';
 import { stream } from '@durable-streams/client';
 import { freePorts } from '../../../src/hosting.ts';
-import { missing } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { missing } from '../../harness/missing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { missing } from '../../../src/tools/cluster/command.ts';
+import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import { budget } from '../../harness/tier.ts';

@@ -7,8 +7,8 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import { missing } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { missing } from '../../harness/missing.ts';
 
 /** The process, begun by `under` if anything, and what it says of itself first. */
 async function launch(...under: readonly string[]) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { Guard } from '../../../src/apps/redis/exactness/table.ts';
-import { missing } from '../../../src/tools/cluster/command.ts';
+import { missing } from '../../harness/missing.ts';
 import { budget } from '../../harness/tier.ts';
 import { type Outcome, type RunOptions, runDifferential } from './differential/run.ts';
 import { REDIS_SERVER } from './servers.ts';

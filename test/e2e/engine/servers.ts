@@ -6,8 +6,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { splitAddress } from '../../../src/net/address.ts';
 import type { Cluster, ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
-import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 

@@ -12,7 +12,8 @@ import { hasOwnIssuer, signCode, whyNotSigned } from '../../../src/net/tls/code-
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import { createAuthority } from '../../../src/net/tls/issue.ts';
 import { certificatesIn } from '../../../src/net/tls/signatures.ts';
-import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
+import { missing } from '../../harness/missing.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { CLUSTER, LinkNode } from '../links/link-nodes.ts';
 import { certified, newAuthority } from './certified.ts';

@@ -17,10 +17,10 @@ import { expositionOf, histogram, merged } from '../../../src/ops/admin/expositi
 import { processMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
 import { archiveMetrics } from '../../../src/ops/archive/service/status.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
-import { missing } from '../../../src/tools/cluster/command.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { parseExposition } from './exposition-parser.ts';
 

@@ -9,8 +9,9 @@ import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { inspectDirectory } from '../../../src/journal.ts';
 import { COUNTER } from '../../../src/tools/bench/target-cluster.ts';
-import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { appendWorkload } from '../../../src/tools/load/workload.ts';
+import { missing } from '../../harness/missing.ts';
 import type { Count } from './cost-main.ts';
 import { startEmbeddedCluster } from './embedded-cluster.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
-import { missing } from '../../../src/tools/cluster/command.ts';
+import { missing } from '../../harness/missing.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

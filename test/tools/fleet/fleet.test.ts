@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { removeFleet } from '../../../src/tools/fleet/down.ts';
 import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
@@ -11,6 +11,7 @@ import { OWN_SYSTEM, releasesFor, tarOf } from '../../../src/tools/fleet/release
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
 import { Ssh } from '../../../src/tools/fleet/ssh.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
+import { missing } from '../../harness/missing.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const AWFUL = `it's "a" $(b) \`c\` %i \\n; * é`;

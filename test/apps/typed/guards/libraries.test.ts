@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { bundleModule } from '../../../../src/node/machine/bundle.ts';
-import { missing } from '../../../../src/tools/cluster/command.ts';
+import { missing } from '../../../harness/missing.ts';
 import { ROOT } from '../../../harness/root.ts';
 import { writeTree } from '../../../harness/temporary.ts';
 import type { Seen } from '../runtime/running.ts';

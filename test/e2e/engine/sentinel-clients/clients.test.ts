@@ -9,10 +9,11 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../../../src/net/free-ports.ts';
 import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
-import { missing, runCommand } from '../../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../../harness/cluster.ts';
+import { missing } from '../../../harness/missing.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, withEngine } from '../servers.ts';
 
 const WRITES = 5;
