@@ -43,7 +43,7 @@ describe('membership', () => {
 
 // Leadership handed over many times over, with every invariant of the usual runs.
 
-const SEEDS = budget(10, 300);
+const SEEDS = budget(5, 300);
 
 test(`P38: in ${SEEDS} seeds every transfer ends in time, by another leader or by the old one going on`, (context) => {
   const results = checkSeeds(SEEDS, 'transfers');

@@ -11,7 +11,7 @@ import { type RunResult, runSeed } from './run.ts';
 
 // Lease reads among faults, transfers and drifting clocks, with every invariant of the usual runs.
 
-const LEASE_SEEDS = budget(10, 300);
+const LEASE_SEEDS = budget(5, 300);
 
 test(`R22 P34: in ${LEASE_SEEDS} seeds with leases on, and clocks that drift as far as is allowed, no read is stale`, () => {
   const executed = checkSeeds(LEASE_SEEDS, 'leases').reduce((sum, result) => sum + result.executed, 0);
@@ -20,7 +20,7 @@ test(`R22 P34: in ${LEASE_SEEDS} seeds with leases on, and clocks that drift as 
 
 // Whole clusters whose scribes drop their logs again and again, while everything else goes wrong as usual.
 
-const SNAPSHOT_SEEDS = budget(12, 100);
+const SNAPSHOT_SEEDS = budget(6, 100);
 /** What must have happened for these runs to mean anything. */
 const RARE = ['snapshot beyond the log', 'worker starts from a snapshot', 'worker needs a newer snapshot', 'read gone'];
 

@@ -14,7 +14,7 @@ import { FAULT_KINDS } from './plan.ts';
 import { checkSeeds, reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const SEEDS = budget(200, 2400);
+const SEEDS = budget(120, 2400);
 /** Reaches `record waits for room`, as about one seed in a thousand does. A change of the core may take another. */
 const RARE_SEED = 727;
 

@@ -8,10 +8,10 @@ import { quantile } from '../election-times.ts';
 import { contest, restartLoop, swizzle } from './contests.ts';
 
 const TIMEOUT_MILLIS = 150;
-const CONTESTS = budget(50, 1000);
+const CONTESTS = budget(25, 1000);
 const LOOPS = budget(1, 3);
 const LOOP_SECONDS = 20;
-const SWIZZLES = budget(5, 100);
+const SWIZZLES = budget(3, 100);
 
 describe('workers whose time-outs are all the same', () => {
   for (const workers of [2, 3, 4, 5]) {

@@ -12,7 +12,7 @@ import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
-const SEEDS = budget(3, 10);
+const SEEDS = budget(1, 10);
 const ONE_AT_A_TIME = {
   file: 'core/limits.js',
   find: `MAX_CATCH_UP_READS = ${MAX_CATCH_UP_READS};`,

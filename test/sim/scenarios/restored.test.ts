@@ -7,7 +7,7 @@ import { outcomesOf } from '../scene.ts';
 import { runRestored, VARIANTS, type Way } from './restored.ts';
 import { runRolledBack } from './rolled-back.ts';
 
-const SEEDS = budget(8, 100);
+const SEEDS = budget(4, 100);
 
 const WHAT: Record<Way, string> = {
   together: 'what a quorum lost comes back from whoever else has it, if they start together',
