@@ -16,7 +16,7 @@ import { quorumDisk } from '../load/hardware.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
-import type { Answer } from './answer.ts';
+import { type Answer, MIN_RANGE_SECONDS } from './answer.ts';
 import type { Limit } from './limit.ts';
 import { type BenchReport, callersOf, failedCalls, settingOf } from './report.ts';
 import type { BenchRun } from './run.ts';
@@ -153,7 +153,7 @@ function unseenOf({ reader }: BenchReport): string[] {
 function noiseOf(answer: Answer): string[] {
   const { value, range } = answer;
   if (value === 0 || (range !== null && Math.max(value / range[0], range[1] / value) < AGREEING)) return [];
-  const why = range === null ? 'were too short: give more --seconds' : `ranged from ${formatRange(answer)}`;
+  const why = range === null ? 'were too short: give more --seconds' : `put it anywhere from ${formatRange(answer)}`;
   return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
 }
 
@@ -167,8 +167,10 @@ export const crowdingOf = (share: number): string[] =>
     ? []
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
+/** Long trials that missed count too: steal time lowers a highest rate through them. */
 function stealTimeOf(run: BenchRun): string[] {
-  const all = answeringSteps(run).flatMap(({ utilization }) => utilization);
+  const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
+  const all = [...answeringSteps(run), ...long].flatMap(({ utilization }) => utilization);
   const [worst] = all.sort((one, other) => other.processors.stolen - one.processors.stolen);
   if (worst === undefined || worst.processors.stolen < STOLEN) return [];
   const taken = `up to ${formatShare(worst.processors.stolen)} of the processors of ${worst.host}`;

@@ -19,6 +19,8 @@ test('a run warns of other programs, of steal time, of a slow disk that the quor
     it.id === 'c' ? { ...it, processors: { busy: 0.5, stolen: 0.12 } } : it,
   );
   assert.match(warnings({ steps: [{ ...run.steps[0]!, utilization }] }), /^The hypervisor took up to 12 % .* of vm3/);
+  const missed = { ...madeUpStep({ outstanding: 1, millis: [90, 90, 90], callsPerSecond: 1 }), utilization };
+  assert.match(warnings({ p99Micros: 50_000, steps: [...run.steps, missed] }), /^The hypervisor took up to 12 %/);
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
   assert.match(
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 130] }] }),

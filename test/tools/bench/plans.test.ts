@@ -16,15 +16,22 @@ const [fast, slow] = [1, 100].map((millis) =>
   madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
 );
 
-function search(holds: (rate: number, trial: number, length: number) => boolean, kept = fast!) {
+/** Whether a trial is fast or overloaded, or else its p99 in milliseconds, with a fast median. */
+type Outcome = boolean | number;
+
+function search(outcomeOf: (rate: number, trial: number, length: number) => Outcome, kept = fast!) {
   let trial = 0;
   return highestRate({
     p99Micros: 50_000,
     hardware: HARDWARE,
     closed: { ...slow!, result: { ...slow!.result, throughput: 16_000 } },
     lowestRate: 20,
-    measure: async (rate, length) =>
-      holds(rate, trial++, length) ? { ...kept, load: { ...kept.load, rate: 1 } } : slow!,
+    async measure(rate, length) {
+      const outcome = outcomeOf(rate, trial++, length);
+      if (outcome === false) return slow!;
+      const latencyMicros = { ...kept.result.latencyMicros, ...(outcome !== true && { p99: 1000 * outcome }) };
+      return { ...kept, load: { ...kept.load, rate: 1 }, result: { ...kept.result, latencyMicros } };
+    },
   });
 }
 
@@ -56,6 +63,24 @@ test('after a stall that has failed five long trials, the search climbs again', 
 test('a rate that holds only for a moment is not the answer, and the range shows the doubt', async () => {
   const { value, range } = await search((rate, _, length) => rate <= (length > 1 ? 20_000 : 40_000));
   assert.ok(value <= 20_000 && range![1] > 30_000, `${value} in ${range}`);
+});
+
+test('if pauses decide the p99 over many rates, a lucky and an unlucky search each have the other in their range', async () => {
+  const withTail = (millis: number) => search((rate) => rate <= 10_000 || (rate <= 16_000 && millis));
+  const both = [await withTail(45), await withTail(55)];
+  assert.ok(both[0]!.value > 1.4 * both[1]!.value);
+  for (const { range } of both)
+    for (const { value } of both) assert.ok(range![0] <= value && value <= range![1], `${value} in ${range}`);
+});
+
+test('a tail that misses at every rate is no bad luck, however fast the median is', async () => {
+  const { value, range } = await search(() => 200);
+  assert.ok(value === 0 && range![1] < 100, `${value} in ${range}`);
+});
+
+test('a p99 that is near the goal at any rate, as over a long link, does not widen the range', async () => {
+  const { range } = await search((rate) => rate <= 16_000 && 45);
+  assert.ok(range![1] < 1.3 * range![0], `${range}`);
 });
 
 test('a rate from trials of a second has no range, so that no comparison trusts it', async () => {

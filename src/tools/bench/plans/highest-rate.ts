@@ -1,6 +1,6 @@
 /**
  * Finds the highest rate of an open load that keeps a p99. A snapshot or a neighbour can fail trials at any rate, for seconds
- * in a row, but nothing makes one pass by luck. So short trials only tell where to begin, a miss is tried again, and the answer
+ * in a row, but none passes above the capacity. So short trials only tell where to begin, a miss is tried again, and the answer
  * is the highest of several long ones that has held.
  */
 
@@ -30,12 +30,26 @@ const STRIDE = 4;
 /** Beyond the maximum, the search goes on only while it has no rate, or no miss above it. */
 const PROOFS = { min: 6, max: 12 };
 const PROOF_LENGTH = 4;
-/** Only misses up to so many times the highest rate tell why it is the highest. Far above, something else may give way. */
+/** Only misses up to so many times the highest rate tell its limit and its range. Far above, something else may give way. */
 const NEAR = 2.1;
 
+type Trial = { readonly level: number; readonly isKept: boolean; readonly step: BenchReport };
+
 /** With a long p99 to keep, a short trial ends before its queue has grown so far. So the throughput must keep up too. */
-const keeps = (step: BenchReport, p99Micros: number): boolean =>
-  step.result.latencyMicros.p99 <= p99Micros && isKeptUp(step);
+const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p99'): boolean =>
+  step.result.latencyMicros[percentile] <= micros && isKeptUp(step);
+
+/**
+ * Where another search may end. One pause decides a p99, so a narrow pass or a miss in the tail may go the other way next time.
+ * What repeats is a pass with half of the headroom left, and an overload, in which even the median misses.
+ */
+function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
+  const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);
+  const unloaded = Math.min(p99Micros, ...trials.flatMap((it) => (it.isKept ? it.step.result.latencyMicros.p99 : [])));
+  const safe = Math.max(...levels(({ step }) => keeps(step, (unloaded + p99Micros) / 2)));
+  const carried = Math.max(floor, ...levels(({ step }) => keeps(step, p99Micros, 'p50')));
+  return [rateAt(Math.min(safe, floor - 1)), rateAt(Math.min(carried + STRIDE, ...levels((it) => it.level > carried)))];
+}
 
 /** The limit that most of these loads have. */
 export function commonLimit(limits: readonly Limit[]): Limit {
@@ -50,14 +64,13 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const { p99Micros, hardware, closed } = search;
   const { throughput: closedRate, latencyMicros } = closed.result;
   const lowest = levelOf(search.lowestRate);
-  const trials: { level: number; isKept: boolean; step: BenchReport }[] = [];
+  const trials: Trial[] = [];
   const isKeptAt = async (level: number, length: number): Promise<boolean> => {
     const step = await search.measure(rateAt(level), length);
     trials.push({ level, isKept: keeps(step, p99Micros), step });
     return trials.at(-1)!.isKept;
   };
-  const highestOf = (some: typeof trials) =>
-    some.filter((it) => it.isKept).sort((one, other) => other.level - one.level)[0];
+  const highestOf = (some: Trial[]) => some.filter((it) => it.isKept).sort((one, other) => other.level - one.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
@@ -66,11 +79,11 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     highestOf(trials)?.level ?? lowest,
     latencyMicros.p99 <= p99Micros ? levelOf(closedRate) - STRIDE : lowest,
   );
-  const proofs: typeof trials = [];
+  const proofs: Trial[] = [];
   const isBracketed = (): boolean => {
     const best = highestOf(proofs);
     if (best === undefined) return false;
-    const isAbove = (it: typeof best): boolean => !it.isKept && it.level >= best.level;
+    const isAbove = (it: Trial): boolean => !it.isKept && it.level >= best.level;
     if (proofs.length >= PROOFS.max) return proofs.some(isAbove);
     // Misses before the best trial do not count: the stall that caused them may be over.
     return proofs.slice(proofs.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
@@ -85,12 +98,14 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const { level: found, isKept, step } = highestOf(proofs) ?? proofs.at(-1)!;
   const ceiling = highestOf(trials)?.level ?? lowest;
   const floor = Math.min(found, ...proofs.flatMap((it) => (it.isKept ? [] : it.level)));
-  const misses = trials.filter((it) => !it.isKept && it.level >= floor && rateAt(it.level) <= NEAR * rateAt(ceiling));
+  const near = trials.filter((it) => rateAt(it.level) <= NEAR * rateAt(ceiling));
+  const misses = near.filter((it) => !it.isKept && it.level >= floor);
+  const [low, high] = rangeOfTrials(near, floor, p99Micros);
   return {
     unit: 'writes/s',
     value: isKept ? rateAt(found) : 0,
     // Shorter trials agree with each other while the servers' code is still being compiled, and not with the next run.
-    range: step.result.seconds < MIN_RANGE_SECONDS ? null : [isKept ? rateAt(floor - 1) : 0, rateAt(ceiling + 1)],
+    range: step.result.seconds < MIN_RANGE_SECONDS ? null : [isKept ? low : 0, high],
     time: step.time,
     limit: commonLimit(misses.map((it) => whyMissed(it.step, closed, hardware, p99Micros))),
   };
