@@ -33,7 +33,7 @@ export interface Demonstration {
 }
 
 export async function demonstrate(options: DemonstrationOptions): Promise<Demonstration> {
-  const { cluster, seconds, signal } = options;
+  const { cluster, seconds, outstanding, onProgress, signal } = options;
   const workers = cluster.workers.map(({ address }) => address);
   const leader = await awaitLeader(workers, { signal });
   const client = await Client.connect({ workers, clusterId: cluster.clusterId });
@@ -41,15 +41,8 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
   const command = keyValueWorkload(options.valueBytes);
   try {
     const onAcknowledged = acknowledgements.add.bind(acknowledgements);
-    const load = runLoad(commandTarget({ service: client, command, batch: 1, onAcknowledged }), {
-      outstanding: options.outstanding,
-      rate: null,
-      batch: 1,
-      seconds,
-      warmupSeconds: 0,
-      onProgress: options.onProgress,
-      signal,
-    });
+    const target = commandTarget({ service: client, command, batch: 1, onAcknowledged });
+    const load = runLoad(target, { outstanding, rate: null, batch: 1, seconds, warmupSeconds: 0, onProgress, signal });
     const killed = delay((seconds * 1000) / 2, undefined, { signal }).then(
       () => {
         options.onKill(leader.workerId, cluster.process(leader.workerId).pid);

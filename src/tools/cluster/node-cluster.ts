@@ -31,7 +31,7 @@ export class NodeCluster extends Cluster {
   readonly #starting = new Map<string, Promise<void>>();
 
   /** Resolves when the nodes have formed a cluster, and an operator has a certificate and a cluster file for it. */
-  static async form(options: NodeClusterOptions): Promise<NodeCluster> {
+  static async startNodes(options: NodeClusterOptions): Promise<NodeCluster> {
     const { scratch, directory, disk } = await makeHome(options);
     const free = (await freePorts(3 * NODES)).map((port) => `127.0.0.1:${port}`);
     const nodes = peersAt(free.splice(0, NODES)).map(({ scribeId: id, address }) => ({

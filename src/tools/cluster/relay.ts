@@ -3,6 +3,7 @@
  * direction or both, and nothing is seen to close, until the cut is healed and all of it arrives late. Which connections are
  * that process's, the kernel says. It can also be as far away, or as narrow, as a network is.
  */
+import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { type Owners, ownersOf } from './socket-owners.ts';
 import { type LinkSpeed, Wire } from './wire.ts';
@@ -39,9 +40,7 @@ export class Relay {
   /** Listens at the first address and passes on to the second, loopback both; nobody need listen there yet. */
   static async start(from: string, to: string, speed: LinkSpeed = {}): Promise<Relay> {
     const relay = new Relay(portOf(to), speed);
-    await new Promise<void>((resolve, reject) => {
-      relay.#server.once('error', reject).listen(portOf(from), '127.0.0.1', resolve);
-    });
+    await once(relay.#server.listen(portOf(from), '127.0.0.1'), 'listening');
     return relay;
   }
 

@@ -82,7 +82,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   if (options.isEmbedded === true) {
     const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
     const machineOptions = hasLogs ? { packing: SMALL_PACKS } : undefined;
-    return await NodeCluster.form({ ...common, machineOptions, settings: { allowBuffered: true, ...archived } });
+    return await NodeCluster.startNodes({ ...common, machineOptions, settings: { allowBuffered: true, ...archived } });
   }
   return await Cluster.start({
     ...servers,

@@ -53,12 +53,8 @@ export class Random {
 
   /** 128 bits as 32 hex digits. */
   hex128(): string {
-    let text = '';
-    for (let word = 0; word < 4; word++)
-      text += this.integer(0, 2 ** 32)
-        .toString(16)
-        .padStart(8, '0');
-    return text;
+    const words = Array.from({ length: 4 }, () => this.integer(0, 2 ** 32));
+    return words.map((word) => word.toString(16).padStart(8, '0')).join('');
   }
 
   /** An independent stream, so that one consumer's draws never shift another's. */

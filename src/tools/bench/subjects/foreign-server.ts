@@ -1,11 +1,10 @@
 /** A server of another store, as a process that must never outlive this one. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '../../cluster/until.ts';
 import { Unavailable } from './store.ts';
 
-const START_ATTEMPTS = 150;
-const ATTEMPT_MILLIS = 100;
+const START_MILLIS = 30_000;
 
 export interface ForeignServer {
   readonly pid: number;
@@ -33,12 +32,9 @@ export async function startServer(program: string, args: readonly string[]): Pro
 
 /** Tries `connect` until a server that is starting answers. Throws Unavailable if it never does. */
 export async function whenStarted<T>(connect: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await connect();
-    } catch (error) {
-      if (attempt === START_ATTEMPTS) throw new Unavailable(`it did not start: ${(error as Error).message}`);
-      await delay(ATTEMPT_MILLIS);
-    }
-  }
+  const failures: Error[] = [];
+  const attempt = () => connect().catch((error) => void failures.push(error));
+  return await until('an answer', attempt, START_MILLIS).catch(() => {
+    throw new Unavailable(`it did not start: ${failures.at(-1)?.message}`);
+  });
 }

@@ -3,6 +3,7 @@
 import { isIPv6 } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { allEnded } from '../../../base/concurrency.ts';
+import { sum } from '../../../base/statistics.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
 import type { Fleet, Server } from '../../fleet/fleet.ts';
@@ -189,7 +190,7 @@ function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], 
   return whileHarmed(name, harms, async () => {
     const time = await hold(random, 500, 4_000);
     const counts = await allEnded(side.map((one) => runOn(one.host, 'count packets', droppedPackets(one))));
-    return `for ${time}, in which ${counts.reduce((sum, count) => sum + Number(count), 0)} packets were dropped`;
+    return `for ${time}, in which ${sum(counts.map(Number))} packets were dropped`;
   });
 }
 

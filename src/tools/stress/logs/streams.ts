@@ -5,6 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
+import { sum } from '../../../base/statistics.ts';
 import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
@@ -169,7 +170,7 @@ class StreamsWorkload implements Workload {
   }
 
   get #acknowledged(): number {
-    return this.#streams.reduce((total, { judge }) => total + judge.acknowledged, 0);
+    return sum(this.#streams.map(({ judge }) => judge.acknowledged));
   }
 
   /** Creates a stream, and starts its clients. */
