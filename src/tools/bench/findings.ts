@@ -152,7 +152,7 @@ function unseenOf({ reader }: BenchReport): string[] {
 
 function noiseOf(answer: Answer): string[] {
   const { value, range } = answer;
-  if (value === 0 || (range !== null && Math.max(value / range[0], range[1] / value) < AGREEING)) return [];
+  if (value === 0 || (range !== null && range[1] < AGREEING * range[0])) return [];
   const why = range === null ? 'were too short: give more --seconds' : `put it anywhere from ${formatRange(answer)}`;
   return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
 }

@@ -23,7 +23,7 @@ test('a run warns of other programs, of steal time, of a slow disk that the quor
   assert.match(warnings({ p99Micros: 50_000, steps: [...run.steps, missed] }), /^The hypervisor took up to 12 %/);
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
   assert.match(
-    warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 130] }] }),
+    warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [89, 119] }] }),
     /cannot be expected to agree within 20 %/,
   );
   assert.match(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: null }] }), /trials were too short/);
