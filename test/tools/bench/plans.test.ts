@@ -10,7 +10,7 @@ import { dropIn, sustain } from '../../../src/tools/bench/plans/sustain.ts';
 import { runPlan } from '../../../src/tools/bench/run.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
-import { HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
+import { DISK, HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
 
 const [fast, slow] = [1, 100].map((millis) =>
   madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
@@ -103,6 +103,29 @@ test('a step is a drop that lasts: no dip, no stall at the end, no rise and no d
   assert.equal(dropIn(levels([300, 40], [300, 100])), null);
   assert.equal(dropIn(levels([300, 100], [300, 85])), null);
   assert.equal(dropIn([]), null);
+});
+
+test('a slow probe after a sustained load counts only after a step, and a limit points to the part that it quotes', async () => {
+  async function inTheEnd(callsPerSecond: number) {
+    const run = await madeUpRun();
+    const scribes = HARDWARE.scribes.map((it) => ({ ...it, disk: { ...DISK, bytesPerSecond: 4096 * callsPerSecond } }));
+    await sustain({ ...fast!.load, seconds: 8, warmupSeconds: 0 })({
+      run,
+      system: { ...UNOBSERVED, hardware: async () => ({ ...HARDWARE, scribes }) },
+      workload: 'append',
+      signal: new AbortController().signal,
+      note() {},
+      async measure() {
+        const calls = run.steps.length < 4 ? 1000 : callsPerSecond;
+        run.steps.push(madeUpStep({ outstanding: 64, callsPerSecond: calls, millis: [0.5] }));
+        return run.steps.at(-1)!;
+      },
+    });
+    const { limit, time } = run.answers[2]!;
+    return { kind: limit?.kind, part: run.steps.findIndex((it) => it.time === time) };
+  }
+  assert.notEqual((await inTheEnd(1000)).kind, 'disk-bandwidth');
+  assert.deepEqual(await inTheEnd(300), { kind: 'disk-bandwidth', part: 4 });
 });
 
 test('a search makes no load while the state is rebuilt for a snapshot, but does not wait for ever', async () => {

@@ -45,19 +45,17 @@ export const sustain =
     // A disk that is now too full to be measured must not cost the report.
     run.sustained = { dropSecond, hardware: signal.aborted ? null : await system.hardware().catch(() => null) };
     const answers = (when: string, during: typeof seconds, hardware: Hardware | null): Answer[] => {
-      const { load, time } = during[during.length >> 1]?.part ?? run.steps[0]!;
-      const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => ({
-        name: `${what} ${when}: ${settingOf(load)}`,
-        unit,
-        value,
-        range: rangeOf(value, all),
-        time,
-        limit: null,
-      });
-      const bytes = during.map(({ acknowledged }) => acknowledged * load.valueBytes);
-      const p99s = during.flatMap(({ p99Micros }) => p99Micros || []);
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
-      const limit = hardware && parts.length > 0 ? commonLimit(parts.map((it) => limitOf(it, hardware))) : null;
+      const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
+      const limit = limits.length > 0 ? commonLimit(limits) : null;
+      // The report shows the threads of one part, which must be the one that the limit quotes.
+      const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
+      const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
+        const name = `${what} ${when}: ${settingOf(step)}`;
+        return { name, unit, value, range: rangeOf(value, all), time, limit: null };
+      };
+      const bytes = during.map(({ acknowledged }) => acknowledged * step.valueBytes);
+      const p99s = during.flatMap(({ p99Micros }) => p99Micros || []);
       return [
         { ...answer('Written', 'bytes/s', mean(bytes) || 0, bytes), limit },
         answer('Usual p99', 'µs', median(p99s) ?? 0, p99s),
@@ -66,6 +64,7 @@ export const sustain =
     const middle = dropSecond ?? seconds.length >> 1;
     run.answers.push(
       ...answers('at first', seconds.slice(0, middle), run.hardware),
-      ...answers('in the end', seconds.slice(middle), run.sustained.hardware),
+      // Without a step, the load has not met the slower disk that a probe may find right after it.
+      ...answers('in the end', seconds.slice(middle), dropSecond === null ? run.hardware : run.sustained.hardware),
     );
   };
