@@ -11,7 +11,6 @@ import { createHash } from 'node:crypto';
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
-import { bundle } from './bundle.mjs';
 import { canRun, ROOT, run, runLong, runScript, StepError, say } from './steps.mjs';
 
 const STATE = join(ROOT, 'dist', '.setup');
@@ -177,7 +176,6 @@ function deleteLeftovers() {
     const compiled = join(ROOT, 'dist', folder);
     if (!existsSync(compiled)) continue;
     for (const name of readdirSync(compiled, { recursive: true })) {
-      if (name.endsWith('.min.js')) continue; // a library's file, from bundle.mjs
       const source = name.replace(/\.(js|js\.map|d\.ts)$/, '.ts');
       if (source !== name && !existsSync(join(ROOT, folder, source))) rmSync(join(compiled, name));
     }
@@ -233,6 +231,5 @@ await runScript(() =>
     await compileTypeScript(toRun);
     copyStyle();
     deleteLeftovers();
-    await bundle();
   }),
 );

@@ -14,7 +14,7 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { canRun, ROOT, run, say } from './steps.mjs';
+import { canRun, ROOT, say } from './steps.mjs';
 import {
   isNamed,
   mostlyWaits,
@@ -24,7 +24,6 @@ import {
   RUNS,
   startOrderOf,
   tierOf,
-  usesCodeCache,
   usesRegistry,
 } from './tiers.mjs';
 
@@ -35,7 +34,6 @@ const IDLE_TIMEOUT_MILLIS = 3_600_000;
 /** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
-const CODE_CACHE = join(ROOT, 'scripts', 'code-cache');
 const TICKS_PER_SECOND = 100;
 const SAMPLE_MILLIS = 2000;
 
@@ -70,13 +68,10 @@ function chooseFiles() {
     .sort((left, right) => startOrderOf(left) - startOrderOf(right));
 }
 
-const isCached = (file) => !isSoak && usesCodeCache(file);
-
 function environmentOf(file) {
   const env = { ...process.env };
   // With this variable, each of thousands of processes would spend a tenth of a second on certificates when it starts.
   if (!usesRegistry(file)) env.NODE_EXTRA_CA_CERTS = undefined;
-  if (isCached(file)) env.NODE_OPTIONS = `${env.NODE_OPTIONS ?? ''} --require "${join(CODE_CACHE, 'preload.cjs')}"`;
   return env;
 }
 
@@ -154,8 +149,6 @@ async function runSpareSlot(waiting, queue) {
 
 if (isSoak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
 const files = chooseFiles();
-if (files.some(isCached)) run('caching the code', process.execPath, [join(CODE_CACHE, 'make.mjs')]);
-takeCpuSeconds();
 const waiting = files.filter(mostlyWaits);
 const computing = files.filter(onlyComputes);
 const others = files.filter((file) => !onlyComputes(file) && !mostlyWaits(file) && !needsQuiet(file));

@@ -161,17 +161,8 @@ const QUIET = ['tools/bench/starved'];
 
 export const needsQuiet = (file) => isAmong(QUIET, file);
 
-/** These check how the program is installed and started, or how much memory it takes. */
-const UNCACHED = ['cli/walkthroughs', 'e2e/big-logs', 'e2e/install'];
-
-/** True if the `scriptorium` processes of this file start from the cache of scripts/code-cache. */
-export const usesCodeCache = (file) =>
-  tierOf(file) === 'system' &&
-  isAmong(['apps/typed', 'cli', 'e2e', 'ops', 'tools/bench/starved', 'tools/stress'], file) &&
-  !isAmong(UNCACHED, file);
-
 export const startOrderOf = (file) => [...LONGEST, file].findIndex((name) => isNamed(name, file));
 
 export const usesRegistry = (file) => isAmong(['e2e/install', 'platforms/traced'], file);
 
-export const NAMES = [...Object.values(FILES).flat(), ...LONGEST, ...WAITING, ...QUIET, ...UNCACHED];
+export const NAMES = [...Object.values(FILES).flat(), ...LONGEST, ...WAITING, ...QUIET];

@@ -15,8 +15,8 @@ COPY --from=build /build/node_modules node_modules
 COPY --from=build /build/build/Release/scriptorium.node build/Release/
 COPY --from=build /build/dist/src dist/src
 # A new Docker volume takes the owner of the directory on which it is mounted.
-RUN chmod +x dist/src/cli/bin.cjs \
-  && ln -s /opt/scriptorium/dist/src/cli/bin.cjs /usr/local/bin/scriptorium \
+RUN chmod +x dist/src/cli/main.js \
+  && ln -s /opt/scriptorium/dist/src/cli/main.js /usr/local/bin/scriptorium \
   && install -d -o 1000 -g 1000 /var/lib/scriptorium
 USER 1000:1000
 WORKDIR /home/node

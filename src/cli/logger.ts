@@ -1,5 +1,5 @@
 /** The log of a server. Only servers load pino, which takes a tenth of the time that a process needs to start. */
-import { pino } from '../base/libraries/pino.ts';
+import { pino } from 'pino';
 import { lineOutput } from '../base/line-output.ts';
 import type { Logger } from '../base/log.ts';
 

@@ -1,6 +1,5 @@
 #!/usr/bin/env node
 /** Entry point of `scriptorium`. Imports the rest at run time, so that an incomplete build causes a one-line error. */
-import { createRequire } from 'node:module';
 
 /** Says what to do if the program cannot be loaded. Returns null if the error has nothing to do with the build. */
 function remedyFor(error: unknown): string | null {
@@ -13,10 +12,7 @@ function remedyFor(error: unknown): string | null {
 }
 
 try {
-  // Scripts and monitors run these two again and again, so the build makes one file of all that they need.
-  const { runCommandLine }: typeof import('./command-line.ts') = ['status', 'check'].includes(process.argv[2] ?? '')
-    ? createRequire(import.meta.url)('./status.cjs')
-    : await import('./command-line.ts');
+  const { runCommandLine } = await import('./command-line.ts');
   process.exitCode = await runCommandLine(process.argv.slice(2), process.env);
 } catch (error) {
   const remedy = remedyFor(error);

@@ -1,5 +1,5 @@
 /** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
-import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from '../base/libraries/commander.ts';
+import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
 import { VERSION } from '../base/version.ts';
 import { type Command, EXIT, fullNameOf, tableOf } from './command.ts';
 import { FIRST_WORDS } from './commands/index.ts';

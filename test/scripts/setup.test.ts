@@ -31,19 +31,10 @@ describe('setup', { timeout: 120_000 }, () => {
   before(() => {
     copy = mkdtempSync(join(tmpdir(), 'scriptorium-setup-'));
     const files = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.run.json'];
-    for (const name of [
-      'scripts',
-      'native',
-      'src/ops/web/browser',
-      'src/base/libraries/pino.ts',
-      'binding.gyp',
-      ...files,
-    ])
+    for (const name of ['scripts', 'native', 'src/ops/web/browser', 'binding.gyp', ...files])
       cpSync(join(ROOT, name), join(copy, name), { recursive: true });
     // Enough to compile: what is looked at here is when steps run, not what they make.
     writeFileSync(join(copy, 'src', 'index.ts'), 'export const answer: number = 42;\n');
-    mkdirSync(join(copy, 'src', 'cli'));
-    writeFileSync(join(copy, 'src', 'cli', 'command-line.ts'), 'export {};\n');
     symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   });
   after(() => rmSync(copy, { recursive: true, force: true }));

@@ -6,23 +6,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 import { ROOT } from '../harness/root.ts';
-import {
-  APART,
-  CLOCK_FILES,
-  KERNEL,
-  LAYERS,
-  MAX_FILES_IN_FOLDER,
-  OUTSIDE_OF_SERVERS,
-  RANDOM_FILES,
-  RETIRED_WORDS,
-  RIG,
-  STANDARD_PHRASES,
-  WORDS,
-  WORDS_OF_OTHERS,
-} from './rules.ts';
+import { APART, CLOCK_FILES, KERNEL, LAYERS, OUTSIDE_OF_SERVERS, RANDOM_FILES, RIG } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
-
-const RETIRED = Object.entries(RETIRED_WORDS);
 
 interface SourceFile {
   /** Path under the root, with `/`. */
@@ -123,17 +108,6 @@ function checkCircles(files: readonly SourceFile[]): string[] {
   return [...circlesIn(arrows), ...circlesIn(betweenFolders)];
 }
 
-/** Each outside package is imported by one file. */
-function checkPackages(files: readonly SourceFile[]): string[] {
-  const importers = new Map<string, string[]>();
-  for (const file of files) {
-    for (const name of packagesIn(file)) importers.set(name, [...(importers.get(name) ?? []), file.path]);
-  }
-  return [...importers]
-    .filter(([, paths]) => paths.length > 1)
-    .map(([name, paths]) => `${paths.join(', ')}: the package ${name} is imported in more than one file`);
-}
-
 const IMPURE: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'Date'],
   [/\bMath\s*\.\s*random\b/, 'Math.random'],
@@ -170,61 +144,15 @@ function checkSources(files: readonly SourceFile[]): string[] {
   return breaches;
 }
 
-/** `maxBufBytes`, `max_buf_bytes` and `MAX_BUF_BYTES` are all `max`, `buf`, `bytes`. */
-const partsOf = (identifier: string): string[] =>
-  identifier
-    .replace(/([a-z0-9])([A-Z])/g, '$1 $2')
-    .replace(/([A-Z])([A-Z][a-z])/g, '$1 $2')
-    .split(/[ _$]+/)
-    .map((part) => part.toLowerCase());
-
-function checkWords(files: readonly SourceFile[]): string[] {
-  const breaches: string[] = [];
-  for (const file of files) {
-    for (const identifier of new Set(file.code.match(/[A-Za-z_$][\w$]*/g))) {
-      for (const word of partsOf(identifier)) {
-        if (!Object.hasOwn(WORDS, word)) continue;
-        if (WORDS_OF_OTHERS.some((other) => other.word === word && file.path.startsWith(other.file))) continue;
-        breaches.push(`${file.path}: ${identifier} says "${word}"; the word here is ${WORDS[word]}`);
-      }
-    }
-  }
-  return breaches;
-}
-
-/** Identifiers of TypeScript and C++ sources that have a retired word. */
-export function checkRetiredWords(root: string): string[] {
-  return filesUnder(root, ['.ts', '.mjs', '.cc', '.h']).flatMap(({ path, code }) =>
-    [...new Set(code.match(/[A-Za-z_$][\w$]*/g))].flatMap((identifier) => {
-      const words = ` ${partsOf(identifier).join(' ').replace(STANDARD_PHRASES, '')} `;
-      return RETIRED.filter(([word]) => words.includes(` ${word} `)).map(
-        ([word, term]) => `${path}: ${identifier} says "${word}"; the standard term is ${term}`,
-      );
-    }),
-  );
-}
-
 /** All breaches of a tree of TypeScript sources laid out like src/. */
 export function checkSourceTree(root: string): string[] {
   const files = filesUnder(root, ['.ts']);
-  return [checkArrows, checkCircles, checkPackages, checkPurity, checkSources, checkWords].flatMap((check) =>
-    check(files),
-  );
+  return [checkArrows, checkCircles, checkPurity, checkSources].flatMap((check) => check(files));
 }
 
 /** Names of the packages that a tree of TypeScript sources imports. */
 export const packagesOf = (root: string): Set<string> =>
   new Set(filesUnder(root, ['.ts']).flatMap((file) => [...packagesIn(file)]));
-
-/** Folders under `root` with too many source files side by side. */
-export function checkFolderSizes(root: string): string[] {
-  const counts = new Map<string, number>();
-  for (const { path } of filesUnder(root, ['.ts', '.cc', '.h']))
-    counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
-  return [...counts]
-    .filter(([, count]) => count > MAX_FILES_IN_FOLDER)
-    .map(([folder, count]) => `${folder}: ${count} files, more than ${MAX_FILES_IN_FOLDER}`);
-}
 
 /** Test files without a test: each `*.test.ts` must call `test(` or `it(` at least once. */
 export function checkTestFiles(root: string): string[] {

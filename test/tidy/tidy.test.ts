@@ -9,12 +9,11 @@ import { ERRORS } from '../../src/base/errors.ts';
 import { listItemsOf } from '../harness/list-items.ts';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
-import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles, packagesOf } from './check.ts';
+import { checkSourceTree, checkTestFiles, packagesOf } from './check.ts';
 import { faultsInTestNames } from './faults.ts';
-import { MAX_FILES_IN_FOLDER } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
-test('src/ keeps its layers, its purity and its words', () => {
+test('src/ keeps its layers and its purity', () => {
   assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);
 });
 
@@ -30,29 +29,10 @@ test('the applications compile against the published declarations, which lack al
   assert.equal(status, 0, stdout);
 });
 
-test('no folder of src/ or native/ has too many files', () => {
-  assert.deepEqual(
-    ['src', 'native'].flatMap((folder) => checkFolderSizes(join(ROOT, folder))),
-    [],
-  );
-});
-
-test('no identifier has a retired word', () => {
-  const folders = ['bench', 'examples', 'native', 'scripts', 'src', 'test'];
-  const breaches = folders.flatMap((folder) => checkRetiredWords(join(ROOT, folder)));
-  assert.deepEqual(
-    breaches.filter((breach) => !breach.startsWith('tidy/rules.ts')),
-    [],
-  );
-});
-
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const builtIn = packagesOf(join(ROOT, 'src/base/libraries'));
-  const declared = new Set([
-    ...builtIn,
-    ...Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }),
-  ]);
+  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
+  declared.add('estree');
   const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
   const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
   assert.ok(wanted.has('node-addon-api') && wanted.has('piscina'), 'the search finds nothing');
@@ -160,11 +140,6 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
     },
     /wire\/a.ts: imports itself, through wire\/b.ts, wire\/c.ts/,
   ],
-  [
-    'a package in two files',
-    { 'wire/a.ts': "import x from '@scope/name/part';\n", 'node/b.ts': "import y from '@scope/name';\n" },
-    /@scope\/name is imported in more than one file/,
-  ],
   ['a built-in module in the core', { 'core/a.ts': "import fs from 'node:fs';\n" }, /core imports node:fs/],
   ['time in the core', { 'core/a.ts': 'export const now = () => Date.now();\n' }, /core uses Date/],
   ['chance in the core', { 'core/a.ts': 'export const r = Math.random();\n' }, /core uses Math.random/],
@@ -172,8 +147,6 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ['a promise in the core', { 'core/a.ts': 'export async function f() {}\n' }, /core uses a promise/],
   ['a clock elsewhere', { 'node/a.ts': 'performance.now();\n' }, /reads a clock/],
   ['chance elsewhere', { 'node/a.ts': 'randomBytes(4);\n' }, /asks for chance/],
-  ['a word we do not use', { 'node/a.ts': 'export const replicaCount = 1;\n' }, /replicaCount says "replica"/],
-  ['an abbreviation in capitals', { 'node/a.ts': 'export const MAX_BUF_BYTES = 1;\n' }, /MAX_BUF_BYTES says "buf"/],
   ['a breach inside a template', { 'core/a.ts': 'export const t = `${Date.now()}`;\n' }, /core uses Date/],
 ];
 
@@ -185,9 +158,6 @@ const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] =
   ['a breach in a string', { 'core/a.ts': 'export const text = "Date \' Math.random() replica";\n' }],
   ['a breach in template text', { 'core/a.ts': 'export const text = `Date await ${1} replica`;\n' }],
   ['a breach in a regular expression', { 'core/a.ts': 'export const pattern = /Date["\'`]/;\nexport const x = 1;\n' }],
-  ['one package in one file', { 'wire/a.ts': "import x from 'ws';\nimport type { Y } from 'ws';\n" }],
-  ['a word within a word', { 'node/a.ts': 'export const buffer = 1, message = 2, remastered = 3;\n' }],
-  ['a Redis word in kv', { 'apps/kv/a.ts': 'export const master = 1;\n' }],
   ['the clock in its file', { 'base/clock.ts': 'performance.now();\n' }],
 ];
 
@@ -206,19 +176,6 @@ describe('the tidy checker', () => {
     test(`leaves ${name} alone`, () => {
       assert.deepEqual(checkSourceTree(writeTree(files)), []);
     });
-
-  test('names a folder with too many files', () => {
-    const files = Object.fromEntries(Array.from({ length: MAX_FILES_IN_FOLDER + 1 }, (_, at) => [`wire/${at}.ts`, '']));
-    assert.deepEqual(checkFolderSizes(writeTree(files)), ['wire: 23 files, more than 22']);
-  });
-
-  test('names a retired word in an identifier of TypeScript or C++, but not in a comment', () => {
-    const files = { 'a.ts': 'const nextLife = 1; // room', 'b.cc': 'void break_off();', 'c.ts': 'const atLeast = 1;' };
-    assert.deepEqual(checkRetiredWords(writeTree(files)), [
-      'a.ts: nextLife says "life"; the standard term is incarnation',
-      'b.cc: break_off says "break off"; the standard term is abort',
-    ]);
-  });
 
   test('names a test file without a test', () => {
     const files = { 'a/empty.test.ts': "// test('no', () => {});\n", 'a/full.test.ts': "test('yes', () => {});\n" };

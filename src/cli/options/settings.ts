@@ -1,7 +1,7 @@
 /** Finds the value of each option. Tried in this order: flag, environment variable, settings file, default. */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { parse, TomlError } from '../../base/libraries/toml.ts';
+import { parse, TomlError } from 'smol-toml';
 import { nearest } from '../../base/options.ts';
 import { badOption, type Options, parseOption, type Settings } from './options.ts';
 

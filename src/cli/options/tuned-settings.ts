@@ -3,7 +3,7 @@
  * user's: one that is replaced stays as a comment.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { parse } from '../../base/libraries/toml.ts';
+import { parse } from 'smol-toml';
 import { badOption } from './options.ts';
 
 const ADDED = ' # set by tune --apply';

@@ -15,9 +15,10 @@ import {
 } from 'node:crypto';
 import { isIP } from 'node:net';
 import { promisify } from 'node:util';
+import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
+import * as x509 from '@peculiar/asn1-x509';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { AsnConvert, OctetString, x509 } from '../../base/libraries/asn1.ts';
 import { randomHex } from '../../base/random.ts';
 import { type CertifiedName, uriOf } from './certified-name.ts';
 

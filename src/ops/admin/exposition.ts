@@ -81,8 +81,9 @@ export function collectorOf({ name, type, help }: Metric, samples: () => Promise
 
 /** The text that Prometheus reads. */
 export async function expositionOf(metrics: readonly Metric[]): Promise<string> {
-  const { Registry } = await import('../../base/libraries/prom-client.ts');
+  const { Registry } = await import('prom-client');
   const registry = new Registry();
-  for (const metric of merged(metrics)) registry.registerMetric(collectorOf(metric, async () => metric.samples));
+  for (const metric of merged(metrics))
+    registry.registerMetric(collectorOf(metric, async () => metric.samples) as never);
   return await registry.metrics();
 }

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 const require = createRequire(import.meta.url);
 const read = (file: string): string => readFileSync(require.resolve(file), 'utf8');
 
-export const inlineStyle = (): string => read('./browser/uPlot.min.css') + read('./browser/style.css');
+export const inlineStyle = (): string => read('uplot/dist/uPlot.min.css') + read('./browser/style.css');
 
 /**
  * Returns uPlot and a module of browser/ as the text of one `<script type="module">`. The modules that it imports take
@@ -14,7 +14,7 @@ export const inlineStyle = (): string => read('./browser/uPlot.min.css') + read(
 export function inlineScript(name: 'dashboard' | 'report'): string {
   const imports = /^import .* from ['"]\.\/(.+)['"];$/gm;
   const script = read(`./browser/${name}.js`).replace(imports, (_, file) => read(`./browser/${file}`));
-  return `${read('./browser/uPlot.iife.min.js')}\n${script}`;
+  return `${read('uplot/dist/uPlot.iife.min.js')}\n${script}`;
 }
 
 export const escaped = (text: string): string =>

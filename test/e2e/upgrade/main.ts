@@ -252,10 +252,6 @@ function buildPrevious(reference: string, scratch: string): string {
       assert.match(code, find);
       writeFileSync(path, code.replace(find, replacement));
     }
-    // The one file of `status` has its own copy of those modules.
-    const unbundled =
-      "exports.runCommandLine = async (...all) => (await import('./command-line.js')).runCommandLine(...all);";
-    writeFileSync(join(root, 'dist', 'src', 'cli', 'status.cjs'), unbundled);
     return root;
   }
   run(ROOT, 'git', 'archive', '--output', sources, reference);

@@ -10,7 +10,7 @@ import {
   parse,
   type Scope,
   type SimpleCallExpression,
-} from '../../../base/libraries/acorn.ts';
+} from './acorn.ts';
 import type { FlatModule, Original } from './flatten.ts';
 
 export type { CallExpression, MemberExpression, Node, Scope };

@@ -1,4 +1,4 @@
-/** A parser of JavaScript, and the scopes in its trees. The build puts the libraries in the place of this file (decision 0118). */
+/** A parser of JavaScript, and the scopes in its trees. */
 export { parse } from 'acorn';
 export { analyze, type Scope } from 'eslint-scope';
 export type {

@@ -1,2 +1,0 @@
-/** The build puts the library itself in the place of this file (decision 0118). */
-export { Command, CommanderError, Option } from 'commander';
