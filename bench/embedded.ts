@@ -56,14 +56,16 @@ async function startScribe(build: URL, { root, cluster, ports }: Plain, at: numb
 }
 
 async function start(build: URL, subject: Subject): Promise<LogService & { ready(options: object): Promise<void> }> {
-  const { startNode, WorkerNode } = await load(build, 'src/index.js');
+  const { startNode, startWorker } = await load(build, 'src/index.js');
   const machine = { module: new URL(subject.module, build) };
   if ('node' in subject) return startNode({ ...subject.node, ...NO_SNAPSHOTS, machine, logger });
   const { root, cluster, ports } = subject.plain;
   await startScribe(build, subject.plain, 0);
   const place = { workerId: 'w', host: HOST, port: ports.at(-1), ...tlsOf(root, 'w') };
-  const scribes = cluster.scribes.map(({ address }) => address);
-  return WorkerNode.start({ ...place, ...NO_SNAPSHOTS, clusterId: cluster.clusterId, scribes, machine });
+  const { writeClusterFile } = await load(build, 'src/ops/operator/files/cluster-file.js');
+  const clusterFile = join(root, 'worker-cluster.json');
+  await writeClusterFile(clusterFile, cluster);
+  return startWorker(clusterFile, { ...place, ...NO_SNAPSHOTS, machine });
 }
 
 /** In the process that is measured. Answers each round with the microseconds for a call. */

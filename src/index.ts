@@ -78,18 +78,18 @@ export type {
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
-export type { BareWorker, WorkerOverrides } from './node/worker/node.ts';
-export type { BareWorkerOptions, SnapshotOptions } from './node/worker/options.ts';
+export type { WorkerNode } from './node/worker/node.ts';
+export type { SnapshotOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
-export { committedCommands, planRollback, rollBack, startWorker, WorkerNode } from './on-demand.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
 export type { ArchiveProgress, ArchiveStatus, ScrubFigures } from './ops/archive/service/status.ts';
-export type {
-  CommittedCommand,
-  CommittedOptions,
-  CommittedSnapshot,
+export {
+  type CommittedCommand,
+  type CommittedOptions,
+  type CommittedSnapshot,
+  committedCommands,
 } from './ops/operator/control/committed-commands.ts';
 export {
   type ClusterFile,
@@ -97,7 +97,7 @@ export {
   type RestoredFrom,
   readClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export type { RollbackOptions } from './roll-back.ts';
-export type { StartWorkerOptions, WorkerNodeOptions } from './start-worker.ts';
+export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
+export { type ClusterContacts, type StartWorkerOptions, startWorker } from './start-worker.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

@@ -39,13 +39,26 @@ const typed = () => import('./apps/typed/client/rollback.ts');
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
 
-/** Documented where it is exported, in src/on-demand.ts. */
+/**
+ * Tells what it would do to take a typed state machine back to `version`: the leader has the old code replay the later calls on a
+ * copy. It changes nothing. If the cluster has gone back to that version already, it tells what that has done.
+ * @example const { groups } = await planRollback(1, { workers: ['127.0.0.1:7120'] });
+ * @throws CHANGE_REFUSED if that state is not kept, or the old code cannot take it; CODE_MISSING, SNAPSHOT_REFUSED, NO_LEADER,
+ * UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
+ */
 export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('version', version, integer(1));
   return await withContacts(options, async (contacts) => (await planFor(contacts, version, options.module)).plan);
 }
 
-/** Documented where it is exported, in src/on-demand.ts. */
+/**
+ * Carries out a plan, with the losses that it shows, and resolves with what was done. Calls that have come since may add to its
+ * groups. After an error with the outcome `unknown`, call it again: it goes back only once.
+ * @example
+ *   const where = { workers: ['127.0.0.1:7120'] };
+ *   await rollBack(await planRollback(1, where), where);
+ * @throws CHANGE_REFUSED if there would be a kind of loss that the plan lacks; and what `planRollback` throws.
+ */
 export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('plan', plan, PLAN);
   return await withContacts(options, (contacts) => carryOut(contacts, plan, options.module));

@@ -1,9 +1,9 @@
 /** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
 
 import { hostname } from 'node:os';
-import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, TEXT } from './base/options.ts';
+import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
-import { BareWorker, type WorkerOverrides, type WorkerParts } from './node/worker/node.ts';
+import { WorkerNode, type WorkerOverrides } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
 import type { LazyService, ServiceFactory } from './node/worker/service.ts';
 import type { ArchiveOptions } from './ops/archive/service/open.ts';
@@ -18,7 +18,7 @@ const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   commands: { load: async () => (await import('./apps/typed/server/commands.ts')).commandsService },
 };
 
-/** Options of `WorkerNode.start`. */
+/** All options of a worker: those of the kernel, and those of the services that come with this package. */
 export interface WorkerNodeOptions extends BareWorkerOptions {
   /**
    * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
@@ -53,26 +53,25 @@ async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFact
   return { load, isWanted: ({ archive }) => archive !== undefined };
 }
 
-/** Documented where it is exported, in src/on-demand.ts. */
-export class WorkerNode extends BareWorker {
-  private constructor(parts: WorkerParts) {
-    super(parts);
-  }
-
-  static start(options: WorkerNodeOptions, overrides?: WorkerOverrides): Promise<WorkerNode>;
-  /** @internal */
-  static start(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode>;
-  static async start(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode> {
-    checkOptions(options);
-    const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-    return await BareWorker.launch((parts) => new WorkerNode(parts), services, options, overrides);
-  }
+/** @internal Starts a worker for the command line, an embedded node or a test cluster, which give more than a program can. */
+export async function launchWorker(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode> {
+  checkOptions(options);
+  const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
+  return await WorkerNode.launch(services, options, overrides);
 }
 
-/** Options of `startWorker`: those of `WorkerNode.start`, without what the cluster file says. */
+/** Where a worker finds its cluster, for a program that has no cluster file. */
+export interface ClusterContacts {
+  /** Id of the cluster: 32 hex digits. */
+  readonly clusterId: string;
+  /** Scribes to contact at startup, at least one, as `host:port`. Later, the configuration in the log applies. */
+  readonly scribes: readonly string[];
+}
+
+/** Options of `startWorker`. */
 export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' | 'scribes' | 'workerId' | 'host'> {
   /**
-   * Name of the worker, for people. With `tls`, it must be the one in the certificate.
+   * Name of the worker, for people: letters, digits, `.`, `_`, `-`. With `tls`, it must be the one in the certificate.
    * @defaultValue the name of this host and the port, such as `web-1-7120`
    */
   readonly workerId?: string;
@@ -83,17 +82,48 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
   readonly host?: string;
 }
 
+const CLUSTER = rule(
+  'the path of a cluster file, or { clusterId, scribes }',
+  (value) => TEXT.accepts(value) || OBJECT.accepts(value),
+);
+const checkContacts = optionsCheck<ClusterContacts>({
+  clusterId: WORKER_RULES.clusterId,
+  scribes: WORKER_RULES.scribes,
+});
+
+async function contactsFor(cluster: string | ClusterContacts): Promise<ClusterContacts> {
+  if (typeof cluster !== 'string') {
+    checkContacts(cluster, 'cluster');
+    return cluster;
+  }
+  const file = await readClusterFile(cluster);
+  return { clusterId: file.clusterId, scribes: contactsOf(file) };
+}
+
 /** Leaves room for the port in an id. */
 const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
 
-/** Documented where it is exported, in src/on-demand.ts. */
-export async function startWorker(clusterFile: string, options: StartWorkerOptions): Promise<WorkerNode> {
-  checkArgument('clusterFile', clusterFile, TEXT);
+/**
+ * Starts a worker in the calling thread, for a cluster whose scribes run elsewhere. It shares your event loop, and so it can run
+ * your own `services` or an engine. For all else prefer `startNode`, which has a thread of its own and also forms the cluster.
+ *
+ * It resolves when the state machine is loaded and the port listens. It does not wait for scribes: `ready` does, and calls do
+ * until their deadline.
+ * @param cluster - The path of a file that `scriptorium init` or `dev` has written, which is read once; or the cluster's id and
+ * the addresses of its scribes.
+ * @example
+ *   const machine = { module: new URL('./seats.js', import.meta.url) };
+ *   await startWorker('data/cluster.json', { port: 7120, machine });
+ * @throws BAD_OPTION, also if the file is unreadable or malformed; BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
+ * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
+ */
+export async function startWorker(cluster: string | ClusterContacts, options: StartWorkerOptions): Promise<WorkerNode> {
+  checkArgument('cluster', cluster, CLUSTER);
   checkArgument('options', options, OBJECT);
-  const file = await readClusterFile(clusterFile);
+  const contacts = await contactsFor(cluster);
   const hostName = hostname()
     .replaceAll(/[^\w.-]/g, '')
     .slice(0, MAX_HOST_CHARACTERS);
   const { workerId = `${hostName}-${options.port}`, host = '127.0.0.1' } = options;
-  return await WorkerNode.start({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
+  return await launchWorker({ ...options, workerId, host, ...contacts });
 }

@@ -1,5 +1,5 @@
 /** Keeps reminders until they are sent. It only keeps the books: sending is I/O, which is left to a service. */
-import type { StateMachine } from 'scriptorium/service';
+import type { StateMachine } from 'scriptorium/machine';
 
 export interface Reminder {
   readonly id: number;

@@ -16,6 +16,7 @@ import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
 import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
+import type { WorkerNode } from '../node/worker/node.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/finding.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
@@ -26,7 +27,6 @@ import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import { Waiting } from '../ops/bootstrap/waiting.ts';
-import type { WorkerNode } from '../start-worker.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
 const WORKER_PORT = 7120;

@@ -6,7 +6,7 @@ import type { Logger } from '../base/log.ts';
 import { type Call, Calls } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
-import type { WorkerNode } from '../start-worker.ts';
+import type { WorkerNode } from '../node/worker/node.ts';
 import { packError } from './channel/errors.ts';
 import {
   EVEN_IF_FULL,

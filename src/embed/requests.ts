@@ -3,7 +3,7 @@ import type { Logger } from '../base/log.ts';
 import { FAILING_LEADER_TASK } from '../base/troubles/kinds.ts';
 import type { ScribeStatus, WorkerStatus } from '../net/status/status.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
-import type { WorkerNode } from '../start-worker.ts';
+import type { WorkerNode } from '../node/worker/node.ts';
 import { HANDLER_REQUESTS } from './handlers/requests.ts';
 import type { Servers } from './servers.ts';
 

@@ -10,7 +10,7 @@ import { ScribeNode } from '../node/scribe/node.ts';
 import { WORKER_RULES } from '../node/worker/options.ts';
 import { proposalLimits } from '../node/worker/proposals/batch-limits.ts';
 import type { OptionNames } from '../ops/bootstrap/peers.ts';
-import { ARCHIVE, checkArchiveOptions, WorkerNode } from '../start-worker.ts';
+import { ARCHIVE, checkArchiveOptions, launchWorker } from '../start-worker.ts';
 import { type ScribeRole, Servers, type WorkerRole } from './by-peers.ts';
 import type { NodeSettings } from './settings.ts';
 
@@ -101,6 +101,6 @@ function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): Wor
   return {
     archive: options.archive?.url,
     startEmptyBeside,
-    start: (place) => WorkerNode.start({ ...place, ...options, machine: machine!, logger }, bundle && { bundle }),
+    start: (place) => launchWorker({ ...place, ...options, machine: machine!, logger }, bundle && { bundle }),
   };
 }

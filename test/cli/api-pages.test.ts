@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import * as hosting from '../../src/hosting.ts';
 import * as main from '../../src/index.ts';
 import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
@@ -15,13 +14,12 @@ const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name
 /** What the examples in docstrings take for granted. */
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 'scriptorium';
-import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, WorkerNode } from 'scriptorium';
+import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, type WorkerNode } from 'scriptorium';
 import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
-import { ${namesOnlyIn(hosting)} } from 'scriptorium/hosting';
-declare const socket: import('node:net').Socket, engine: Engine, batcher: Batcher<string[]>;
+declare const socket: import('node:net').Socket, engine: Engine;
 declare const client: Client, worker: WorkerNode, cluster: ClusterFile, admin: AdminServer;
 declare const node: import('scriptorium').EmbeddedNode, server: import('node:http').Server;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;

@@ -4,12 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { decode, encode } from '../../examples/documents/machine.ts';
-import { documentService, readDocument } from '../../examples/documents/service.ts';
 import { Client } from '../../src/index.ts';
 import { NAMED_LOGS, type NamedLog, NamedLogs } from '../../src/logs.ts';
+import type { PackStore } from '../../src/net/rpc/packs.ts';
 import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
-import type { PackStore, ServiceFactory } from '../../src/service.ts';
+import type { ServiceFactory } from '../../src/service.ts';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
@@ -18,10 +17,12 @@ import { succeed } from '../cli/program.ts';
 import { createCluster, startRig, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget } from '../harness/tier.ts';
+import { decode, encode } from './documents/machine.ts';
+import { documentService, readDocument } from './documents/service.ts';
 
 const MIB = 2 ** 20;
 const LONG = { deadlineMillis: 120_000 };
-const DOCUMENTS = { module: new URL('../../examples/documents/machine.js', import.meta.url) };
+const DOCUMENTS = { module: new URL('./documents/machine.js', import.meta.url) };
 const SMALL_SEGMENTS = ['--segment-mebibytes', '16', '--allow-buffered'];
 /** Each record of 1 MiB has a pack of its own. */
 const ONE_SCRIBE: ClusterOptions = {

@@ -140,7 +140,7 @@ describe('the package alone', () => {
   });
 
   test('has declarations that compile without the optional peers', async () => {
-    const entries = ['', '/journal', '/machine', '/logs', '/service', '/hosting', '/testing'];
+    const entries = ['', '/journal', '/machine', '/logs', '/service', '/testing'];
     writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
     const compilerOptions = {
       module: 'nodenext',

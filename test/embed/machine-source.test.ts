@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
 import { sourceOf } from '../../src/embed/machine-source.ts';
-import { bundleModule } from '../../src/hosting.ts';
+import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 

@@ -5,7 +5,6 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
-import { ROOT } from '../harness/root.ts';
 import { APART, CLOCK_FILES, KERNEL, LAYERS, OUTSIDE_OF_SERVERS, RANDOM_FILES, RIG } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
@@ -48,19 +47,13 @@ const importsOf = ({ path, text }: SourceFile): string[] =>
     .filter(isRelative)
     .map((module) => normalize(join(dirname(path), module)));
 
-/** The files of src/ that a user can import. */
-const ENTRY_POINTS: readonly string[] = Object.keys(
-  JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports,
-).map((name) => `${name.slice('./'.length) || 'index'}.ts`);
-
 /** The files directly in src/ offer the applications and the embedded node to users, so they count as that layer. */
 const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, path.indexOf('/')) : 'embed');
 
 /** Why the file `from` may not import the file `to`; null if it may. */
 function ruleAgainst(from: string, to: string): string | null {
   if (from === RIG.file && RIG.imports.includes(to)) return null;
-  if (from.startsWith('apps/') && !to.startsWith('apps/'))
-    return ENTRY_POINTS.includes(to) ? null : 'an application imports only entry points and other applications';
+  if (from.startsWith('apps/') && layerOf(to) === 'ops') return 'an application imports only the kernel';
   if (LAYERS.indexOf(layerOf(to)) > LAYERS.indexOf(layerOf(from)))
     return `${layerOf(from)} may not import ${layerOf(to)}`;
   if (from === 'service.ts' && !KERNEL.includes(layerOf(to))) return 'the seam offers only the kernel';

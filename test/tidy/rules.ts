@@ -7,15 +7,14 @@
 export const KERNEL: readonly string[] = ['base', 'core', 'wire', 'storage', 'net', 'node'];
 
 /**
- * The folders of src/. Each imports only those before it, except `apps`, which imports only itself and the package's entry
- * points, as a user's code would.
+ * The folders of src/. Each imports only those before it, and `apps` does not import `ops`.
  */
 export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'embed', 'tools', 'cli'];
 
 /** The one exception: the rig of a test cluster formats scribes, in a directory of its own. No entry point may offer that (R26). */
 export const RIG = {
   file: 'apps/testing/rig.ts',
-  imports: ['node/scribe/node.ts', 'node/scribe/options.ts', 'ops/operator/files/cluster-file.ts'],
+  imports: ['node/scribe/node.ts', 'node/scribe/options.ts', 'ops/operator/files/cluster-file.ts', 'start-worker.ts'],
 };
 
 /**

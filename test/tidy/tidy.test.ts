@@ -1,8 +1,7 @@
 /** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ERRORS } from '../../src/base/errors.ts';
@@ -15,18 +14,6 @@ import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
 test('src/ keeps its layers and its purity', () => {
   assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);
-});
-
-test('the applications compile against the published declarations, which lack all that is marked as internal', () => {
-  const { compilerOptions } = JSON.parse(readFileSync(join(ROOT, 'tsconfig.json'), 'utf8'));
-  const project = JSON.stringify({ compilerOptions, include: ['src/apps'] });
-  const tree = writeTree({ 'tsconfig.json': project, 'package.json': '{ "type": "module" }' });
-  symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'));
-  cpSync(join(ROOT, 'dist/src'), join(tree, 'src'), { recursive: true, filter: (path) => !/\.js(\.map)?$/.test(path) });
-  cpSync(join(ROOT, 'src/apps'), join(tree, 'src/apps'), { recursive: true });
-  const compiler = [join(ROOT, 'node_modules/typescript/bin/tsc'), '--noEmit', '--composite', 'false'];
-  const { stdout, status } = spawnSync(process.execPath, compiler, { cwd: tree, encoding: 'utf8' });
-  assert.equal(status, 0, stdout);
 });
 
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
@@ -122,8 +109,7 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ['a folder that is no layer', { 'misc/a.ts': '' }, /misc is no layer/],
   ['the kernel importing an application', { 'node/a.ts': "import '../apps/kv/b.ts';\n" }, /node may not import apps/],
   ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import embed/],
-  ['an application importing the kernel', { 'apps/kv/a.ts': "import '../../base/b.ts';\n" }, /only entry points/],
-  ['an application importing a private file', { 'apps/kv/a.ts': "import '../../private.ts';\n" }, /only entry points/],
+  ['an application importing operations', { 'apps/kv/a.ts': "import '../../ops/b.ts';\n" }, /only the kernel/],
   ['an application in the seam', { 'service.ts': "export * from './apps/kv/a.ts';\n" }, /only the kernel/],
   ['the core importing the clock', { 'core/a.ts': "import '../base/clock.ts';\n" }, /only the table of errors/],
   [

@@ -1,7 +1,7 @@
 /** What a declared format refuses. The golden files cover the bytes that it writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { codec } from '../../src/service.ts';
+import * as codec from '../../src/wire/codec.ts';
 
 const { bytes, choice, list, repeated, struct, tagged, u8, u32, union } = codec;
 

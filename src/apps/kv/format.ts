@@ -2,7 +2,10 @@
  * Log entries, queries and answers of the key-value store, as bytes. Integers are little-endian. A word is `u32 length, bytes`,
  * and a list is `u32 count, items`. A command such as `SET key value` is a list of words. Replies are in the Redis protocol.
  */
-import { ByteReader, ByteWriter, keepShape } from '../../service.ts';
+
+import { keepShape } from '../../base/keep-shape.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 
 /** The first byte of a log entry. */
 export const ENTRY = {

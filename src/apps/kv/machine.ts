@@ -2,7 +2,7 @@
  * The key-value store: a small state machine for `dev`, `bench` and `stress`, whose commands and replies are those of Redis.
  * Keys and values are strings in which each character stands for one byte. No request may take unbounded time or memory.
  */
-import type { StateMachine } from '../../service.ts';
+import type { StateMachine } from '../../node/machine/contract.ts';
 import * as resp from '../resp/encode.ts';
 import { ENTRY, encodeAnswer, encodeKeyPage, encodeTexts, QUERY, type Step, WordReader } from './format.ts';
 

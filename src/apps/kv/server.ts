@@ -5,19 +5,19 @@
  */
 
 import type { Socket } from 'node:net';
-import type { Security } from '../../hosting.ts';
-import {
-  addressOf,
-  allClosed,
-  checkHost,
-  descriptorBudget,
-  endGently,
-  openPort,
-  readRequests,
-  watchForStalls,
-} from '../../hosting.ts';
-import type { ErrorCode, LogService, ProposeOptions, Troubles, WorkerStatus } from '../../service.ts';
-import { isScriptoriumError, systemClock } from '../../service.ts';
+import { systemClock } from '../../base/clock.ts';
+import type { ErrorCode } from '../../base/errors.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
+import { addressOf } from '../../net/address.ts';
+import { descriptorBudget } from '../../net/descriptor-budget.ts';
+import { allClosed, endGently } from '../../net/lingering-close.ts';
+import { checkHost } from '../../net/listen.ts';
+import { openPort } from '../../net/port.ts';
+import { readRequests, watchForStalls } from '../../net/request-reader.ts';
+import type { Security } from '../../net/security.ts';
+import type { WorkerStatus } from '../../net/status/status.ts';
+import type { LogService, ProposeOptions } from '../../node/client/log-service.ts';
 import * as resp from '../resp/encode.ts';
 import { ProtocolError, type Request, RequestParser } from '../resp/request-parser.ts';
 import { decodeAnswer, encodePipeline, encodeQuery, encodeStep, sizeOfStep } from './format.ts';

@@ -1,7 +1,8 @@
 /** Turns the requests of one Redis client into steps for the store, and answers those that need no data. */
 
-import type { WorkerStatus } from '../../service.ts';
-import { ByteWriter, MAX_ENTRY_BYTES } from '../../service.ts';
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import type { WorkerStatus } from '../../net/status/status.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 import * as resp from '../resp/encode.ts';
 import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';

@@ -3,7 +3,7 @@
  * the server where its stream of effects ends: all that these replies show or acknowledge lies before that offset. They are
  * released when the effects up to there are committed, and the worker is known to have led after they came.
  */
-import type { Clock } from '../../service.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Repair } from './exactness/repair.ts';
 import { replicationEntries } from './replication/entries.ts';
 

@@ -3,7 +3,7 @@
  * the end of a connection, even the element that it has just popped for it. So a connection is ended only when the server has
  * nothing more for it, and writes are paused meanwhile if one of them could change that.
  */
-import { systemClock } from '../../service.ts';
+import { systemClock } from '../../base/clock.ts';
 import { command } from '../resp/encode.ts';
 import type { Control } from './process/control.ts';
 

@@ -1,33 +1,21 @@
 /** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
 
 import type { Socket } from 'node:net';
-import {
-  addressOf,
-  allClosed,
-  checkHost,
-  descriptorBudget,
-  endGently,
-  followFiles,
-  isAnyHost,
-  isLoopback,
-  openPort,
-  type Port,
-  type Security,
-  splitAddress,
-  timesOf,
-  watchForStalls,
-  workerStatus,
-} from '../../hosting.ts';
-import {
-  type Engine,
-  type EngineContext,
-  isScriptoriumError,
-  type Logger,
-  ScriptoriumError,
-  type Troubles,
-  UNUSABLE_FILE,
-  type WorkerContext,
-} from '../../service.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { followFiles, timesOf } from '../../base/follow-files.ts';
+import type { Logger } from '../../base/log.ts';
+import { UNUSABLE_FILE } from '../../base/troubles/kinds.ts';
+import type { Troubles } from '../../base/troubles/troubles.ts';
+import { addressOf, isAnyHost, isLoopback, splitAddress } from '../../net/address.ts';
+import { descriptorBudget } from '../../net/descriptor-budget.ts';
+import { allClosed, endGently } from '../../net/lingering-close.ts';
+import { checkHost } from '../../net/listen.ts';
+import { openPort, type Port } from '../../net/port.ts';
+import { watchForStalls } from '../../net/request-reader.ts';
+import { workerStatus } from '../../net/rpc/status-queries.ts';
+import type { Security } from '../../net/security.ts';
+import type { Engine, EngineContext } from '../../node/worker/engine.ts';
+import type { WorkerContext } from '../../node/worker/service.ts';
 import * as resp from '../resp/encode.ts';
 import { Comparison } from './comparison/service.ts';
 import { policyOf } from './exactness/policy.ts';

@@ -3,7 +3,8 @@
  * round releases them.
  */
 import { connect, type Socket } from 'node:net';
-import { endGently, readRequests } from '../../hosting.ts';
+import { endGently } from '../../net/lingering-close.ts';
+import { readRequests } from '../../net/request-reader.ts';
 import type { CommitBarrier } from './commit-barrier.ts';
 import type { Drainer, Draining } from './drainer.ts';
 

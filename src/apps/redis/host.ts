@@ -4,19 +4,11 @@
  * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
  */
 
-import {
-  type EngineBatch,
-  type EngineContext,
-  type EngineLog,
-  type EngineServer,
-  FAILING_JOB,
-  type Index,
-  isScriptoriumError,
-  type Logger,
-  ScriptoriumError,
-  type SnapshotBase,
-  type StateCopy,
-} from '../../service.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { FAILING_JOB } from '../../base/troubles/kinds.ts';
+import type { Index, SnapshotBase } from '../../core/types.ts';
+import type { EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from '../../node/worker/engine.ts';
 import { selectionsIn } from '../resp/reply-parser.ts';
 import { isOutdated, verify } from './comparison/checks.ts';
 import type { Policy } from './exactness/policy.ts';

@@ -1,6 +1,8 @@
 /** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
 import type { Socket } from 'node:net';
-import { type EngineLog, systemClock, type Term } from '../../service.ts';
+import { systemClock } from '../../base/clock.ts';
+import type { Term } from '../../core/types.ts';
+import type { EngineLog } from '../../node/worker/engine.ts';
 import { command } from '../resp/encode.ts';
 import { CommitBarrier } from './commit-barrier.ts';
 import { logChecks } from './comparison/checks.ts';

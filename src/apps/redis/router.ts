@@ -6,17 +6,14 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import {
-  type Access,
-  type Credentials,
-  endGently,
-  lookup,
-  mayBeOld,
-  readRequests,
-  splitAddress,
-  workerStatus,
-} from '../../hosting.ts';
-import { setStallAwareTimeout, systemClock } from '../../service.ts';
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import { splitAddress } from '../../net/address.ts';
+import { endGently } from '../../net/lingering-close.ts';
+import { lookup } from '../../net/name-lookup.ts';
+import { mayBeOld, readRequests } from '../../net/request-reader.ts';
+import { workerStatus } from '../../net/rpc/status-queries.ts';
+import type { Access } from '../../net/security.ts';
+import type { Credentials } from '../../net/tls/credentials.ts';
 import * as resp from '../resp/encode.ts';
 import type { RedisHost } from './host.ts';
 import { redisIn } from './status.ts';

@@ -1,11 +1,8 @@
 /** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
-import {
-  counter,
-  type ServiceFinding,
-  type ServiceMetric,
-  type TroubleKind,
-  type WorkerStatus,
-} from '../../service.ts';
+
+import type { TroubleKind } from '../../base/troubles/troubles.ts';
+import { counter, type ServiceFinding, type ServiceMetric } from '../../net/status/services.ts';
+import type { WorkerStatus } from '../../net/status/status.ts';
 
 export const ENGINE_NAME = 'Redis';
 

@@ -1,5 +1,7 @@
 /** The headers of answers. */
-import { random, systemClock } from '../../service.ts';
+
+import { systemClock } from '../../base/clock.ts';
+import { random } from '../../base/random.ts';
 import type { ResponseHeaders } from './http/exchange.ts';
 
 /** On every answer. */

@@ -1,6 +1,6 @@
 /** GET: reads a stream at once, by a long poll, or as server-sent events. */
 
-import { systemClock } from '../../service.ts';
+import { systemClock } from '../../base/clock.ts';
 import { restoredEndOf } from '../logs/format/epochs.ts';
 import { JSON_TYPE, joinMessages } from '../logs/format/json.ts';
 import type { Page } from '../logs/format/queries.ts';

@@ -1,5 +1,5 @@
 /** An HTTP error response. Handlers throw it. */
-import { isScriptoriumError } from '../../service.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';
 import type { Exchange, ResponseHeaders } from './http/exchange.ts';

@@ -1,7 +1,8 @@
 /** Durable Streams over HTTP for a worker in the user's own program. */
 
-import type { BareWorker } from '../../hosting.ts';
-import { optionsCheck, rules, silentLogger } from '../../service.ts';
+import { silentLogger } from '../../base/log.ts';
+import { optionsCheck, rules } from '../../base/options.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 
 /** Where `serveStreams` listens, and whom it lets in. */
 export interface ServeStreamsOptions {
@@ -45,7 +46,7 @@ const checkOptions = optionsCheck<ServeStreamsOptions>({
  * @example const streams = await serveStreams(worker, { host: '127.0.0.1', port: 4437 });
  * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE.
  */
-export async function serveStreams(worker: BareWorker, options: ServeStreamsOptions): Promise<StreamsPort> {
+export async function serveStreams(worker: WorkerNode, options: ServeStreamsOptions): Promise<StreamsPort> {
   checkOptions(options);
   const { startStreamsServer } = await import('./server.ts');
   return await startStreamsServer({

@@ -1,6 +1,7 @@
 /** The port on which a worker speaks Durable Streams. */
 
-import { type LogService, ScriptoriumError } from '../../service.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { LogService } from '../../node/client/log-service.ts';
 import { STATUS } from '../logs/format/operations.ts';
 import { EXPIRY, STREAM_OPERATION, type StreamOperation } from '../logs/format/streams.ts';
 import { COMMON, METHODS, PREFLIGHT, tailHeaders } from './headers.ts';

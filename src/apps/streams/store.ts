@@ -2,7 +2,10 @@
  * The storage behind the HTTP handlers: reads and writes of named logs. Its calls outlast elections: they go on for as
  * long as somebody waits for them.
  */
-import { isScriptoriumError, type LogService, pause, ScriptoriumError, systemClock } from '../../service.ts';
+
+import { pause, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { LogService } from '../../node/client/log-service.ts';
 import { PageFetcher } from '../logs/client/page-fetcher.ts';
 import { Sender } from '../logs/client/sender.ts';
 import { isInBody } from '../logs/format/body.ts';

@@ -1,6 +1,6 @@
 /** PUT creates a stream or a fork; POST appends, closes, or both. Each is one operation, and the state machine checks all that needs state. */
 
-import { pause, systemClock } from '../../service.ts';
+import { pause, systemClock } from '../../base/clock.ts';
 import { JSON_TYPE } from '../logs/format/json.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import {

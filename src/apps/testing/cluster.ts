@@ -1,20 +1,13 @@
 /** A whole cluster for one test, in the test's own process. */
 
-import { Client } from '../../index.ts';
-import {
-  type Clock,
-  checkArgument,
-  figuresOf,
-  type Logger,
-  type LogService,
-  optionsCheck,
-  pause,
-  rules,
-  ScriptoriumError,
-  type ServiceFactory,
-  silentLogger,
-  systemClock,
-} from '../../service.ts';
+import { type Clock, pause, systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { type Logger, silentLogger } from '../../base/log.ts';
+import { checkArgument, optionsCheck, rules } from '../../base/options.ts';
+import { figuresOf } from '../../net/status/services.ts';
+import { Client } from '../../node/client/client.ts';
+import type { LogService } from '../../node/client/log-service.ts';
+import type { ServiceFactory } from '../../node/worker/service.ts';
 import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';

@@ -2,17 +2,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addressOf, freePorts } from '../../hosting.ts';
-import {
-  type ClusterFile,
-  type Quorums,
-  WorkerNode,
-  type WorkerNodeOptions,
-  type WorkerOverrides,
-} from '../../index.ts';
+import type { Quorums } from '../../core/types.ts';
+import { addressOf } from '../../net/address.ts';
+import { freePorts } from '../../net/free-ports.ts';
 import { ScribeNode } from '../../node/scribe/node.ts';
 import type { ScribeNodeOptions } from '../../node/scribe/options.ts';
-import { createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
+import type { WorkerNode, WorkerOverrides } from '../../node/worker/node.ts';
+import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
+import { launchWorker, type WorkerNodeOptions } from '../../start-worker.ts';
 
 /** The smallest segments, on any file system. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
@@ -90,7 +87,7 @@ export class Rig {
   ): Promise<WorkerNode> {
     await this.workers.get(workerId)?.stop();
     const place = { workerId, host: this.#host, port: await this.portOf(workerId) };
-    const worker = await WorkerNode.start({ ...this.contacts, ...place, ...options }, overrides);
+    const worker = await launchWorker({ ...this.contacts, ...place, ...options }, overrides);
     this.workers.set(workerId, worker);
     return worker;
   }

@@ -1,8 +1,11 @@
 /** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
 
 import { basename } from 'node:path';
-import type { WorkerNode, WorkerNodeOptions } from '../../index.ts';
-import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
+import { type Clock, pause, systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
+import type { WorkerNodeOptions } from '../../start-worker.ts';
 import type { Release } from '../typed/release/release.ts';
 import { Rig } from './rig.ts';
 

@@ -1,7 +1,7 @@
 /** The part of the handlers that runs in the node's thread. */
 import type { TroubleKind, TroubleOptions } from '../../base/troubles/troubles.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
-import type { BareWorker } from '../../node/worker/node.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import { withLabels } from '../../ops/admin/exposition.ts';
 import type { AdminNode } from '../../ops/admin/nodes.ts';
 import type { Answers } from '../../ops/admin/pages.ts';
@@ -14,7 +14,7 @@ export interface StreamsReport {
 
 type Context = {
   readonly servers: AdminNode;
-  withWorker(use: (worker: BareWorker) => Promise<boolean>): Promise<boolean>;
+  withWorker(use: (worker: WorkerNode) => Promise<boolean>): Promise<boolean>;
 };
 
 type PageInput = {

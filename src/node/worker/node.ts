@@ -69,7 +69,7 @@ export interface WorkerOverrides {
    */
   readonly clock?: Clock;
   /**
-   * The code of `machine.module`, from `bundleModule` in `scriptorium/hosting`.
+   * The code of `machine.module`, from `bundleModule`.
    * @defaultValue the worker bundles the module as it is now
    */
   readonly bundle?: Bundle;
@@ -80,26 +80,29 @@ export interface WorkerOverrides {
   readonly execArgv?: readonly string[];
 }
 
-/**
- * What a worker is made of.
- * @internal
- */
-export interface WorkerParts {
+/** What a worker is made of. */
+interface WorkerParts {
   readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'serviceTable'>;
   readonly transport: Transport;
   readonly opened: OpenedSecurity;
   readonly clock: Clock;
 }
 
-/** A worker that knows no service of its own. Start a `WorkerNode`, which adds those that come with this package. */
-export abstract class BareWorker implements LogService {
+/**
+ * A worker in the calling thread, as `startWorker` gives it. It runs the state machine, and may lead. If it does not lead, it
+ * forwards proposals to the leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ */
+export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
   /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
-  /** The certificate of this worker, for a further port: see `openPort` in `scriptorium/hosting`. */
+  /**
+   * The certificate of this worker, for the further ports of this package.
+   * @internal
+   */
   readonly security: Security;
   /** Takes what fails beside this worker, such as in a further port, so that `check` shows it. */
   readonly troubles: Troubles;
@@ -144,8 +147,7 @@ export abstract class BareWorker implements LogService {
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
 
-  /** @internal */
-  protected constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
+  private constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security, zone: options.zone };
     this.security = security;
@@ -183,13 +185,16 @@ export abstract class BareWorker implements LogService {
     });
   }
 
-  /** @internal */
-  protected static async launch<Worker extends BareWorker>(
-    make: (parts: WorkerParts) => Worker,
+  /**
+   * Starts a worker with options that have been checked. The kernel knows no application, so the caller names the services that
+   * come with this package.
+   * @internal
+   */
+  static async launch(
     builtIn: WorkerIncarnationOptions['serviceTable'],
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
-  ): Promise<Worker> {
+  ): Promise<WorkerNode> {
     workerTiming(options); // Raft uses it only once a scribe has answered, which is too late to refuse it
     checkServerRuntime();
     const given = options.machine;
@@ -210,7 +215,7 @@ export abstract class BareWorker implements LogService {
             services: Object.keys(serviceTable),
             library: await CodeLibrary.open({ ...given, bundle }),
           };
-      const node = make({ options: { ...options, machine, serviceTable }, transport, opened, clock });
+      const node = new WorkerNode({ options: { ...options, machine, serviceTable }, transport, opened, clock });
       await node.#live();
       node.#readiness.start();
       node.metrics.start();

@@ -5,7 +5,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Security } from '../../net/security.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
-import type { BareWorker } from '../../node/worker/node.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import { type ClusterContacts, ClusterWatch } from '../operator/monitor/cluster-status.ts';
 import { type Overview, overviewOf } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
@@ -28,7 +28,7 @@ interface ReportingPort {
 
 /** `/status` has the status of each of `ports` under its name. */
 export function adminOfWorker(
-  node: BareWorker,
+  node: WorkerNode,
   security: Security,
   ports: Readonly<Record<string, ReportingPort>> = {},
 ): Answers {
@@ -75,14 +75,14 @@ export const adminOfScribe = (node: ScribeNode, security: Security): Answers => 
 export interface AdminNode {
   readonly address: string;
   readonly scribe: ScribeNode | null;
-  readonly worker: BareWorker | null;
+  readonly worker: WorkerNode | null;
   whyNotReady(): string | null;
 }
 
 /** Answers also while the node waits for its peers. `ports`: as for a worker. */
 export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
   const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
-  const ofWorker = perServer((worker: BareWorker) => adminOfWorker(worker, worker.security, ports));
+  const ofWorker = perServer((worker: WorkerNode) => adminOfWorker(worker, worker.security, ports));
   return {
     advertised: node.address,
     whyNotReady: () => node.whyNotReady(),

@@ -1,6 +1,6 @@
 /** The admin server for a worker in the user's own program. */
 import { checkArgument, integer, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
-import type { BareWorker } from '../../node/worker/node.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
 /** Where `serveAdmin` listens. */
@@ -27,7 +27,7 @@ const SERVER = rule(
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */
-export async function serveAdmin(server: BareWorker, options: ServeAdminOptions): Promise<AdminServer> {
+export async function serveAdmin(server: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
   // Programs that do not ask for the dashboard need not load it.

@@ -5,7 +5,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
-import type { BareWorker } from '../../node/worker/node.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import { type Answer, clusterAmong, describe, type Peer, whyNotFirstLeader } from './forming.ts';
 import type { Peering } from './peering.ts';
 
@@ -58,7 +58,7 @@ export async function findCluster(
  * Reports the peers that keep no copy for the cluster of `worker`, and returns an error if most of all `count` peers belong to one
  * other cluster. While all is well it asks nobody.
  */
-export async function whyLeftBehind(peering: Peering, worker: BareWorker, count: number): Promise<Error | null> {
+export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count: number): Promise<Error | null> {
   const { clusterId, configuration, links } = worker.status();
   const isLinked = (peer: Peer) =>
     links?.wanted.some(({ address, state }) => address === peer.address && state === 'up');

@@ -12,9 +12,10 @@ import { ANYBODY, askEach, awaitLeader, scribeStatus, scribesAmong } from '../..
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import { archiveFigures } from '../../ops/archive/service/status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
-import { WorkerNode } from '../../start-worker.ts';
+import { launchWorker } from '../../start-worker.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
@@ -105,7 +106,7 @@ const startWorkerHere = (
   cluster: LocalCluster,
   { basePort, transport, snapshotLogBytes, machine }: OwnClusterOptions,
 ): Promise<WorkerNode> =>
-  WorkerNode.start({
+  launchWorker({
     workerId: 'bench',
     clusterId: cluster.clusterId,
     scribes: cluster.scribes.map(({ address }) => address),

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { HOST_REQUIRE } from '../../node/machine/code.ts';
-import { textOf } from '../../service.ts';
+import { textOf } from '../../node/machine/result-writer.ts';
 
 interface CallsModule {
   readonly commands?: object;

@@ -9,9 +9,10 @@ import { encodeCalls, OUTCOME, TYPED_COMMAND, TYPED_QUERY } from '../../apps/typ
 import type { Machine } from '../../apps/typed/format/definition.ts';
 import { TypedMachine } from '../../apps/typed/runtime/machine.ts';
 import { encodeValue } from '../../apps/typed/values/index.ts';
-import { describeWrong, isResult } from '../../node/machine/result-writer.ts';
+import type { StateMachine } from '../../node/machine/contract.ts';
+import { Entry } from '../../node/machine/entry.ts';
+import { describeWrong, isResult, textOf } from '../../node/machine/result-writer.ts';
 import { MAX_DIGEST_CHARACTERS } from '../../node/machine/runner.ts';
-import { Entry, type StateMachine, textOf } from '../../service.ts';
 import { importCalls } from './calls-module.ts';
 
 const { invariants = {} } = await importCalls(workerData.callsText);

@@ -6,10 +6,11 @@
 import { setImmediate } from 'node:timers/promises';
 import createKeyValueStore from '../../../src/apps/kv/machine.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { checkCommands } from '../../../src/node/client/commands.ts';
 import type { ProposeOptions } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { silentLogger, Troubles } from '../../../src/service.ts';
 import { madeUpWorker } from '../../harness/made-up-status.ts';
 
 export class OrderedLog {

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict';
 import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import type { PackRange } from '../../../src/core/types.ts';
 import type { PackStore } from '../../../src/net/rpc/packs.ts';
-import { Entry, type PackRange, type StateMachine } from '../../../src/service.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import { Entry } from '../../../src/node/machine/entry.ts';
 import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/pack-plan.ts';
 import { fitsTicket, RANGES } from '../../../src/wire/ticket.ts';
 

@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SLICE_LOGS } from '../../../src/apps/logs/format/queries.ts';
 import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
-import { silentLogger, Troubles } from '../../../src/service.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { LocalLogs } from './local-logs.ts';
 

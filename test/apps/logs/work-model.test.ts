@@ -7,7 +7,8 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Message } from '../../../src/apps/logs/client/message.ts';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
-import { pause, ScriptoriumError, systemClock } from '../../../src/service.ts';
+import { pause, systemClock } from '../../../src/base/clock.ts';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { LocalLogs } from './local-logs.ts';
 

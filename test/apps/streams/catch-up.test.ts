@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';
-import { systemClock } from '../../../src/service.ts';
+import { systemClock } from '../../../src/base/clock.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { LIBRARIES, send } from './http/ports.ts';
 import { JSON_TYPE, localStreams, TEXT } from './local-streams.ts';

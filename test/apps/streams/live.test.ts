@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { stream } from '@durable-streams/client';
 import { ANYBODY } from '../../../src/apps/streams/http/access.ts';
 import type { Exchange, Handler } from '../../../src/apps/streams/http/exchange.ts';
-import { systemClock } from '../../../src/service.ts';
+import { systemClock } from '../../../src/base/clock.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 

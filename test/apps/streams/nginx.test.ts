@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { userInfo } from 'node:os';
 import { type TestContext, test } from 'node:test';
 import { stream } from '@durable-streams/client';
-import { freePorts } from '../../../src/hosting.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { missing } from '../../harness/missing.ts';
 import { writeTree } from '../../harness/temporary.ts';

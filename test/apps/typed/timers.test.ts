@@ -10,8 +10,9 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { MemoryUse } from '../../../src/core/types.ts';
 import { defineMachine, type FailedTimer, machineClient } from '../../../src/machine.ts';
+import type { LogService } from '../../../src/node/client/log-service.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
-import type { LogService, WorkerContext } from '../../../src/service.ts';
+import type { WorkerContext } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { Running } from './runtime/running.ts';
 

@@ -12,11 +12,11 @@ import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 const [host, nobody, bytes] = ['127.0.0.1', ['127.0.0.1:1'], Buffer.from('bytes')];
 const [port, otherPort] = (await freePorts(2)) as [number, number];
 const where = { clusterId: 'c'.repeat(32), scribes: nobody };
-const workerOptions = { ...where, workerId: 'w1', host, port, machine: NAMED_LOGS };
+const workerOptions = { workerId: 'w1', host, port, machine: NAMED_LOGS };
 const directory = join(temporaryDirectory(), 'absent');
 
 const client = await api.Client.connect({ workers: nobody });
-const worker = await api.WorkerNode.start(workerOptions);
+const worker = await api.startWorker(where, workerOptions);
 const log = await DurableLog.open({ directory: temporaryDirectory(), create: true, segmentBytes: SEGMENT_BYTES });
 const logs = new NamedLogs(client);
 const named = logs.log('orders');
@@ -59,9 +59,18 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
       [{ tls: true }, /^tls: /],
     ),
   ],
-  [(it) => api.WorkerNode.start(it), NEEDED],
   [
-    (it) => api.WorkerNode.start(it),
+    (it) => api.startWorker(it, workerOptions),
+    [
+      [undefined, /^cluster: it is missing/],
+      [7120, /^cluster: .*the path of a cluster file, or/],
+      [{ scribes: nobody }, /^cluster\.clusterId: it is missing/],
+      [{ ...where, scribes: ['nowhere'] }, /^cluster\.scribes: /],
+    ],
+  ],
+  [(it) => api.startWorker(where, it), NEEDED],
+  [
+    (it) => api.startWorker(where, it),
     changed(
       workerOptions,
       [{ machine: { module: './m.js' } }, /^machine\.module: '\.\/m\.js' is not allowed; give a URL, such as /],
@@ -121,7 +130,7 @@ for (const [call, mistakes] of CALLS)
 
 test('with `insecure`, a server listens on every address without certificates', async () => {
   const open = { port: otherPort, host: '0.0.0.0', advertise: `${host}:${otherPort}`, insecure: true };
-  await using other = await api.WorkerNode.start({ ...workerOptions, ...open });
+  await using other = await api.startWorker(where, { ...workerOptions, ...open });
   await using caller = await api.Client.connect({ workers: [other.address] });
   assert.equal((await caller.status()).workerId, 'w1');
 });

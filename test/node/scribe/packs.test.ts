@@ -19,7 +19,9 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
+import type { PackRange } from '../../../src/core/types.ts';
 import type { Quorums } from '../../../src/index.ts';
+import type { PackStore } from '../../../src/net/rpc/packs.ts';
 import { awaitPassedOn, openPackStore, packsOnNoScribe } from '../../../src/net/rpc/packs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TicketReader } from '../../../src/net/rpc/tickets.ts';
@@ -34,7 +36,7 @@ import { takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/s
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { verifyBlobs } from '../../../src/ops/operator/offline/offline-packs.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
-import type { PackRange, PackStore, ServiceFactory } from '../../../src/service.ts';
+import type { ServiceFactory } from '../../../src/service.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';

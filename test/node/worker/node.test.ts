@@ -6,8 +6,9 @@ import { describe, it, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Client } from '../../../src/node/client/client.ts';
+import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
-import { WorkerNode, type WorkerNodeOptions } from '../../../src/start-worker.ts';
+import { launchWorker, type WorkerNodeOptions } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import { ask, seatCluster } from './seat-cluster.ts';
@@ -33,7 +34,7 @@ test('names and addresses that are none are refused before anything starts', asy
   for (const bad of [{ workerId: 'w 1' }, { clusterId: 'c1' }, { scribes: [] }, { scribes: ['nowhere'] }]) {
     const [option] = Object.keys(bad);
     const refused = { code: 'BAD_OPTION', message: new RegExp(`^${option}: `) };
-    await assert.rejects(WorkerNode.start({ ...good, ...bad }), refused);
+    await assert.rejects(launchWorker({ ...good, ...bad }), refused);
   }
 });
 

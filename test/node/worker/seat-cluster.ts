@@ -1,7 +1,8 @@
 /** One scribe and some workers in this process, which sell seats. */
 
 import type { TestContext } from 'node:test';
-import type { WorkerNode, WorkerNodeOptions } from '../../../src/start-worker.ts';
+import type { WorkerNode } from '../../../src/node/worker/node.ts';
+import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
 

@@ -3,17 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
-import {
-  gauge,
-  ScriptoriumError,
-  type ServiceFactory,
-  silentLogger,
-  type WorkerContext,
-} from '../../../src/service.ts';
+import { gauge, type ServiceFactory, type WorkerContext } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const BYTE = Uint8Array.of(1);

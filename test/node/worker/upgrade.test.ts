@@ -7,8 +7,8 @@ import type { Link, ListenOptions } from '../../../src/net/links/transport/trans
 import { connectTo } from '../../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
+import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
-import type { WorkerNode } from '../../../src/start-worker.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { decodeReply, encodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { claimedType, FRAME_TYPES } from '../../../src/wire/frame.ts';

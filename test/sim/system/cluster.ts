@@ -1,10 +1,11 @@
 /** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
 import { pathToFileURL } from 'node:url';
-import type { Client, ClusterFile, WorkerNode, WorkerNodeOptions } from '../../../src/index.ts';
+import type { Client, ClusterFile, WorkerNode } from '../../../src/index.ts';
 import { PortShare } from '../../../src/net/shared-port.ts';
 import type { ScribeNode } from '../../../src/node/scribe/node.ts';
 import type { ScribeNodeOptions } from '../../../src/node/scribe/options.ts';
 import type { Contacts } from '../../../src/ops/operator/control/members.ts';
+import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
 import { sourceOf, type Traits } from './ledger.ts';
@@ -124,8 +125,8 @@ export class Cluster {
     const options = { ...this.scribeContacts, workerId: worker.name, snapshotLogBytes: SNAPSHOT_LOG_BYTES };
     this.#start(worker, (process) =>
       process
-        .load('index.js')
-        .WorkerNode.start({ ...this.#common(worker, process), ...options, machine: { module }, ...this.workerOptions }),
+        .load('start-worker.js')
+        .launchWorker({ ...this.#common(worker, process), ...options, machine: { module }, ...this.workerOptions }),
     );
   }
 
@@ -153,7 +154,7 @@ export class Cluster {
   /** A client in this process, or in a new one of this name. */
   connect(owner: Process | string): Promise<Client> {
     const process = typeof owner === 'string' ? new Process(this.world, this.site + owner) : owner;
-    return process.load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
+    return process.load('node/client/client.js').Client.connect({ workers: this.workers.map(addressOf) });
   }
 
   /** What `status`, `check` and the dashboard find wrong with the cluster. */

@@ -52,7 +52,7 @@ export async function rollback(world: World): Promise<void> {
   const { cluster, random } = scene;
   const user = new Process(world, 'user');
   const { commands, queries, logs } = user.load('machine.js').machineClient<MachineType>(await cluster.connect(user));
-  const { planRollback, rollBack } = cluster.operator.load('index.js');
+  const { planRollback, rollBack } = cluster.operator.load('roll-back.js');
   const where = { workers: cluster.workers.map(({ port }) => `127.0.0.1:${port}`) };
   const version = () => queries.version!(undefined, LONG);
   const pay = (id: number) => commands.pay!(id, { ...LONG, idempotencyKey: `${id}` });

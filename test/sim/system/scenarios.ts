@@ -339,7 +339,7 @@ async function mixed(world: World): Promise<void> {
 async function feed(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, witness, random } = stage;
-  const { committedCommands } = new Process(world, 'reader').load('index.js');
+  const { committedCommands } = new Process(world, 'reader').load('ops/operator/control/committed-commands.js');
   const copied: number[] = [];
   let from = 1;
   const copy = async (live: boolean, count: number): Promise<void> => {

@@ -76,7 +76,7 @@ async function migrate(scene: Scene): Promise<void> {
 
 /** The scribes of a restored cluster lack the old code. */
 async function rollBackAmidDeploy({ world, random, cluster }: Scene): Promise<void> {
-  const { planRollback, rollBack } = cluster.operator.load('index.js');
+  const { planRollback, rollBack } = cluster.operator.load('roll-back.js');
   const workers = cluster.workers.map(({ port }) => `127.0.0.1:${port}`);
   await demandRefusal(planRollback(1, { workers }), 'rollback-untold', /under another name/);
   const where = { workers, module: write(cluster, 'old.js', FIRST) };

@@ -229,7 +229,7 @@ export async function nearReads(world: World): Promise<void> {
     .reduce((sum, { name }) => sum + (world.network.carried.get(`${name} ${worker.name}`) ?? 0), 0);
   demand(nearBytes > 0.9 * BALLAST_BYTES, 'read-from-afar', () => `${nearBytes} bytes of the snapshot were near`);
 
-  const { Client } = new Process(world, 'reader').load('index.js');
+  const { Client } = new Process(world, 'reader').load('node/client/client.js');
   const client = await Client.connect({ workers: [`127.0.0.1:${cluster.workers[0]?.port}`], zone });
   const read = async (times: number): Promise<void> => {
     for (let count = 0; count < times; count++) {

@@ -2,17 +2,12 @@
  * A consumer group, as its consumers see it. To receive is to wait for an offer (a read), to reserve records (an operation,
  * whose answer is only a token), to read what the token stands for, and to count each delivery as it is handed out.
  */
-import {
-  type CallOptions,
-  checkArgument,
-  isScriptoriumError,
-  type LogService,
-  optionsCheck,
-  rules,
-  ScriptoriumError,
-  type Semaphore,
-  systemClock,
-} from '../../../service.ts';
+
+import { systemClock } from '../../../base/clock.ts';
+import type { Semaphore } from '../../../base/concurrency.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { MAX_STORED_BYTES } from '../format/body.ts';
 import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
 import {

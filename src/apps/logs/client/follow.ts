@@ -1,5 +1,5 @@
 /** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
-import type { LogService } from '../../../service.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 import {
   CHANGES,
   CHANGES_QUERY,

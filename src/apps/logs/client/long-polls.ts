@@ -3,7 +3,11 @@
  * without a leader, and a bounded number of requests is under way, so that commands and queries still pass: the first wait with a
  * request each, which is fastest, and all others share one request for what has changed, after which they read again in turn.
  */
-import { type ErrorCode, idleClock, isScriptoriumError, type LogService, onAbort, pause } from '../../../service.ts';
+
+import { onAbort } from '../../../base/abort.ts';
+import { idleClock, pause } from '../../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 import { beginLoop } from './loop.ts';
 
 /** After this, a reader asks again, and so learns if its worker is cut off from the others. */

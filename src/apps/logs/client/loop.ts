@@ -1,5 +1,7 @@
 /** What a consumer, follower or watcher needs to end in good order. */
-import { type LogService, onAbort } from '../../../service.ts';
+
+import { onAbort } from '../../../base/abort.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 
 interface Loop {
   /** Aborted with the caller's signal, when the service begins to stop, and by `end`. */

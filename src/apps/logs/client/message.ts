@@ -1,5 +1,7 @@
 /** One delivery of a record to a consumer of a group. */
-import { checkArgument, isScriptoriumError, optionsCheck, rules } from '../../../service.ts';
+
+import { isScriptoriumError } from '../../../base/errors.ts';
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
 import type { Decoder } from './decoder.ts';

@@ -1,15 +1,10 @@
 /** One named log, as its writers and readers see it. */
 
 import { types } from 'node:util';
-import {
-  type CallOptions,
-  checkArgument,
-  type LogService,
-  optionsCheck,
-  rules,
-  ScriptoriumError,
-  type Semaphore,
-} from '../../../service.ts';
+import type { Semaphore } from '../../../base/concurrency.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';

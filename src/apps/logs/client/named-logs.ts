@@ -1,6 +1,8 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
-import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules, Semaphore } from '../../../service.ts';
+import { Semaphore } from '../../../base/concurrency.ts';
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';

@@ -2,7 +2,11 @@
  * Gets the pages of one reader. Packed records come straight from the scribes if they can. Whatever goes wrong on that way, the
  * worker is asked for the same page: it knows whether the records have moved, are in the archive, or are lost.
  */
-import { type CallOptions, isScriptoriumError, type LogService, Semaphore, systemClock } from '../../../service.ts';
+
+import { systemClock } from '../../../base/clock.ts';
+import { Semaphore } from '../../../base/concurrency.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { MAX_STORED_BYTES } from '../format/body.ts';
 import { logIdAt } from '../format/epochs.ts';
 import {

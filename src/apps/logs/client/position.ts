@@ -1,5 +1,7 @@
 /** How far a reader has come in one log. Checks every page, so that the reader never passes over a record unawares. */
-import { optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { optionsCheck, rules } from '../../../base/options.ts';
 import { logIdAt, type RecordId, restoredEndOf } from '../format/epochs.ts';
 import { NAME } from '../format/names.ts';
 import type { Page, ReadQuery } from '../format/queries.ts';

@@ -1,6 +1,7 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
 
-import { optionsCheck, rules, type ScriptoriumError } from '../../../service.ts';
+import type { ScriptoriumError } from '../../../base/errors.ts';
+import { optionsCheck, rules } from '../../../base/options.ts';
 import { logIdAt, type RecordId } from '../format/epochs.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';

@@ -1,5 +1,7 @@
 /** A record that a consumer has taken. That counts as no delivery until `deliver`, which comes right before the handler. */
-import { isScriptoriumError, pause, systemClock } from '../../../service.ts';
+
+import { pause, systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { GROUP_OPERATION, type Reserved, type Settle } from '../format/groups.ts';
 import type { Message, SendSettlement } from './message.ts';
 

@@ -3,16 +3,12 @@
  * than one, and each of them still has its own answer.
  */
 
-import {
-  Batcher,
-  BufferPool,
-  ByteWriter,
-  isScriptoriumError,
-  type LogService,
-  MAX_ENTRY_BYTES,
-  type ProposeOptions,
-  ScriptoriumError,
-} from '../../../service.ts';
+import { BufferPool } from '../../../base/buffer-pool.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import { Batcher } from '../../../net/rpc/batcher.ts';
+import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { bodyBytesOf, isInBody, MAX_RECORD_BYTES, MAX_STORED_BYTES, tooLarge, writeToBody } from '../format/body.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import { isJson } from '../format/json.ts';

@@ -1,15 +1,11 @@
 /** The loop of `ConsumerGroup.work`. It takes only as many records as it has free handlers for. */
 import { inspect } from 'node:util';
-import {
-  isScriptoriumError,
-  type LogService,
-  onAbort,
-  optionsCheck,
-  rules,
-  ScriptoriumError,
-  type Semaphore,
-  systemClock,
-} from '../../../service.ts';
+import { onAbort } from '../../../base/abort.ts';
+import { systemClock } from '../../../base/clock.ts';
+import type { Semaphore } from '../../../base/concurrency.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { optionsCheck, rules } from '../../../base/options.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 import { DELAY_MILLIS, MAX_MILLIS, type Message } from './message.ts';
 import { retry, type Taken } from './reservation.ts';
 

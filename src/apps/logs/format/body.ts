@@ -2,7 +2,12 @@
  * The records of an append. A few bytes stand in the operation: `u32 count`, and for each `u32 length, bytes`. More lie in the
  * command's body, as records.ts keeps them but with the time 0, and the operation has IN_BODY and a `BodyRecords`.
  */
-import { type ByteWriter, codec, MAX_BODY_BYTES, ScriptoriumError, u32At } from '../../../service.ts';
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_BODY_BYTES } from '../../../core/limits.ts';
+import { u32At } from '../../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
 import { isJson } from './json.ts';
 import { joined, RECORD_HEADER_BYTES } from './records.ts';
 

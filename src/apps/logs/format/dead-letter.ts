@@ -2,7 +2,7 @@
  * A record of a dead-letter log: one line of JSON that says where it came from, and then the bytes of the original. In a
  * JSON stream it is that object alone, whose last member is the original: `json` if it is JSON, and else `base64`.
  */
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { isJson } from './json.ts';
 
 /** A record that a consumer group has given up. */

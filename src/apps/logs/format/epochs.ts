@@ -2,7 +2,7 @@
  * A restore cuts off the end of a log, and other records then get the same indexes. So it begins a new epoch of the log, with an
  * id that no other history has. An index and the id of its epoch name one record and all before it, as index and term do in Raft.
  */
-import { codec } from '../../../service.ts';
+import * as codec from '../../../wire/codec.ts';
 import { NAME_FIELD } from './names.ts';
 
 const { custom, list, struct, u32, u64 } = codec;

@@ -1,6 +1,9 @@
 /** Binary format of what consumer groups ask of the named logs. Each operation and query begins with a `u8 kind`. */
 
-import { type ByteReader, ByteWriter, codec, MAX_ENTRY_BYTES } from '../../../service.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
 import { RECORDS } from './body.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING_FIELD, readFields } from './names.ts';
 

@@ -1,5 +1,7 @@
 /** Names of logs and of what belongs to them, and what else the formats share. */
-import { type ByteReader, codec } from '../../../service.ts';
+
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import * as codec from '../../../wire/codec.ts';
 
 export const NAME = /^[!-~]{1,200}$/;
 export const NAME_OR_NOTHING = /^[!-~]{0,200}$/;

@@ -12,7 +12,9 @@
  * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
  */
 
-import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { type BodyRecords, endOf, isInBody, type NewRecords, RECORDS } from './body.ts';
 import { RECORD_ID, type RecordId } from './epochs.ts';
 import {

@@ -3,7 +3,11 @@
  * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
  * may reach it. A client that takes tickets gets the same, with these in front of the extents.
  */
-import { ByteReader, ByteWriter, codec, ScriptoriumError } from '../../../service.ts';
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
 import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 

@@ -3,7 +3,7 @@
  * never leave the worker.
  */
 
-import { codec } from '../../../service.ts';
+import * as codec from '../../../wire/codec.ts';
 import { NAME_OR_NOTHING_FIELD } from './names.ts';
 import { QUERY } from './queries.ts';
 import { EXTENTS, LOG_IDENTITY, MOVE, RETENTION } from './tiers.ts';

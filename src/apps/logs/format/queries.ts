@@ -8,7 +8,10 @@
  *     records.ts keeps them; or tickets, as in packed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
  */
 
-import { ByteReader, ByteWriter, codec, type PackCatalog, u32At } from '../../../service.ts';
+import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
+import type { PackCatalog } from '../../../wire/pack.ts';
 import { EPOCHS, type Lineage, logIdAt, type RecordPlace } from './epochs.ts';
 import { NAME_FIELD, NAME_OR_NOTHING_FIELD, NAMES } from './names.ts';
 import { NAME } from './operations.ts';

@@ -2,7 +2,9 @@
  * A record is the same in memory, in a pack and in a page: `u32 length, u64 time in ms, bytes`, little-endian. One that came in a
  * body has the time 0 in its pack, which stands for that of the record before it, or of its extent.
  */
-import { putU64, u32At } from '../../../service.ts';
+
+import { u32At } from '../../../wire/byte-reader.ts';
+import { putU64 } from '../../../wire/byte-writer.ts';
 
 export const RECORD_HEADER_BYTES = 12;
 export const TIME_OFFSET = 4;

@@ -3,7 +3,9 @@
  * is 0 or empty. The value of the answer to an operation is the log's next index, and its first detail the `logId` of the record before.
  */
 
-import { type ByteReader, ByteWriter, codec } from '../../../service.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
 import { type NewRecords, RECORDS } from './body.ts';
 import { EPOCHS, logIdAt } from './epochs.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, readFields } from './names.ts';

@@ -1,6 +1,7 @@
 /** Operations that say where records lie, and how long they are kept. */
 
-import { type ByteReader, codec } from '../../../service.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import * as codec from '../../../wire/codec.ts';
 import { NAME_FIELD, readFields } from './names.ts';
 
 const { custom, list, struct, u32, u64, u8, union, unlessZero } = codec;

@@ -1,5 +1,7 @@
 /** Tells clients which logs have changed, so that one request can wait for any number of logs. */
-import { type Caller, randomHex } from '../../../service.ts';
+
+import { randomHex } from '../../../base/random.ts';
+import type { Caller } from '../../../node/worker/service.ts';
 import { CHANGES, type Changes, type ChangesQuery } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import type { Waiters } from './waiters.ts';

@@ -1,5 +1,6 @@
 /** The dependencies that all parts of the named logs' service share. */
-import type { PackStore, WorkerContext } from '../../../service.ts';
+import type { PackStore } from '../../../net/rpc/packs.ts';
+import type { WorkerContext } from '../../../node/worker/service.ts';
 import { Sender } from '../client/sender.ts';
 import { type Packing, packingOf } from './tiers/packing.ts';
 import { TieredPacks } from './tiers/tiered-packs.ts';

@@ -1,13 +1,11 @@
 /** Gets the records of a log, wherever they are: from the state machine, from the cache, or from the scribes. */
-import {
-  BLOB_BLOCK_BYTES,
-  ByteReader,
-  ByteWriter,
-  isScriptoriumError,
-  type PackStore,
-  ScriptoriumError,
-  Semaphore,
-} from '../../../service.ts';
+
+import { Semaphore } from '../../../base/concurrency.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { PackStore } from '../../../net/rpc/packs.ts';
+import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import {
   decodePackedPage,
   isLong,

@@ -1,15 +1,8 @@
 /** Serves the reads of named logs, on every worker. It never changes a log but by an operation. */
 
-import {
-  type BodyPolicy,
-  type Caller,
-  type LivePacks,
-  ScriptoriumError,
-  type Service,
-  type ServiceFactory,
-  type ServiceMetric,
-  type ServiceStatus,
-} from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
+import type { BodyPolicy, Caller, LivePacks, Service, ServiceFactory } from '../../../node/worker/service.ts';
 import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';

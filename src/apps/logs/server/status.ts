@@ -1,10 +1,9 @@
 /** What a worker reports of its named logs. Its size does not grow with their number. */
+
+import { formatBytes, formatCount, formatCounted } from '../../../base/format.ts';
 import {
   counter,
   figuresOf,
-  formatBytes,
-  formatCount,
-  formatCounted,
   gauge,
   type MetricSample,
   type ServiceFinding,
@@ -13,7 +12,7 @@ import {
   type ServicesStatus,
   type StatusTable,
   type StatusTile,
-} from '../../../service.ts';
+} from '../../../net/status/services.ts';
 import type { GroupStatus } from '../format/groups.ts';
 
 /** One named log in a `LogsStatus`. */

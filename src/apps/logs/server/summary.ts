@@ -3,7 +3,9 @@
  * changed, and the next slice of all. It stops when it has seen every log since the last change.
  */
 
-import { type Clock, FAILING_JOB, idleClock, type Troubles } from '../../../service.ts';
+import { type Clock, idleClock } from '../../../base/clock.ts';
+import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 import { GROUP_QUERY, LAGGING } from '../format/groups.ts';
 import {
   decodeCatalog,

@@ -1,5 +1,8 @@
 /** Decides whether a reader is sent to the scribes for a page, and for which extents. */
-import { BLOB_BLOCK_BYTES, type PackRange, type PackStore } from '../../../service.ts';
+
+import type { PackRange } from '../../../core/types.ts';
+import type { PackStore } from '../../../net/rpc/packs.ts';
+import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import { encodeTicketedPage, isLong, PAGE_BYTES, PART_BYTES, type PackedPage } from '../format/packed-page.ts';
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';

@@ -1,5 +1,9 @@
 /** Long polling: lets requests wait until one of their logs has changed. The state machine names what it has changed. */
-import { type Caller, onAbort, ScriptoriumError, systemClock } from '../../../service.ts';
+
+import { onAbort } from '../../../base/abort.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Caller } from '../../../node/worker/service.ts';
 
 /** Most requests that wait at one worker. Each takes about a kilobyte. */
 export const MAX_WAITERS = 65_536;

@@ -3,7 +3,9 @@
  * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
  * consumer that has gone must not hold up a record.
  */
-import { type Caller, type Clock, systemClock } from '../../../service.ts';
+
+import { type Clock, systemClock } from '../../../base/clock.ts';
+import type { Caller } from '../../../node/worker/service.ts';
 import { OFFER, OFFER_QUERY, type Offer, type OfferQuery } from '../format/groups.ts';
 import type { LogHost } from './host.ts';
 import { MAX_WAITERS, type Waiters } from './waiters.ts';

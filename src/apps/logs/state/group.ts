@@ -5,7 +5,8 @@
  * A consumer first reserves a record, which costs the record nothing. Only the delivery to a handler counts. If a delivery
  * ends in silence, the record may have killed its consumer: it is a suspect, and is given out alone.
  */
-import type { ByteReader, ByteWriter } from '../../../service.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import {
   GROUP_OPERATION,
   GROUP_SETTINGS,

@@ -1,6 +1,8 @@
 /** The consumer groups of all logs. A log without groups costs nothing here. */
 
-import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import type { NewRecords } from '../format/body.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {

@@ -1,6 +1,8 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
-import { ByteReader, ByteWriter, type StateMachine } from '../../../service.ts';
+import type { StateMachine } from '../../../node/machine/contract.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';

@@ -1,5 +1,6 @@
 /** What one stream remembers of its idempotent producers, so that it stores a repeated append once. */
-import type { ByteReader, ByteWriter } from '../../../service.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import { type Producer, STREAM_STATUS, TEXT } from '../format/streams.ts';
 
 const MAX_PRODUCERS = 10_000;

@@ -3,7 +3,8 @@
  * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
  * other log, until the leader has tidied it. An extent counts up to where the next one, or the tail, begins.
  */
-import type { ByteReader, ByteWriter } from '../../../service.ts';
+import type { ByteReader } from '../../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import { type BodyRecords, MAX_RUN_BYTES } from '../format/body.ts';
 import { countOf, joined, RECORD_HEADER_BYTES, recordTime } from '../format/records.ts';
 import { type Cut, EXTENTS, type Extent, IN_MEMORY, KEEP_ALL, RETENTION } from '../format/tiers.ts';

@@ -1,5 +1,6 @@
 /** The rules of Durable Streams, over the logs of a table. */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { isInBody, isNone, type NewRecords } from '../format/body.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';

@@ -1,6 +1,9 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
 
-import { ByteReader, ByteWriter, type EntryContext, type RestoreMark } from '../../../service.ts';
+import type { RestoreMark } from '../../../core/types.ts';
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { isInBody, type NewRecords } from '../format/body.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';

@@ -1,6 +1,7 @@
 /** Walks all keys of the leader's server in short steps. Each step gives a check, which the servers that are fed verify. */
 
-import { idleClock, MAX_ENTRY_BYTES, systemClock } from '../../../service.ts';
+import { idleClock, systemClock } from '../../../base/clock.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { command } from '../../resp/encode.ts';
 import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';

@@ -3,18 +3,15 @@
  * state whenever any engine has changed. A worker that fails one says so in its status; the leader then takes a snapshot, and that
  * worker starts again from it. See docs/decisions/0040-redis-engine.md.
  */
-import {
-  FAILING_JOB,
-  type Index,
-  type PeriodicTask,
-  periodicJob,
-  type Service,
-  type ServiceMetric,
-  type ServiceStatus,
-  systemClock,
-  type WorkerContext,
-  type WorkerStatus,
-} from '../../../service.ts';
+
+import { systemClock } from '../../../base/clock.ts';
+import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
+import { periodicJob } from '../../../base/troubles/periodic-job.ts';
+import type { Index } from '../../../core/types.ts';
+import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import type { Service, WorkerContext } from '../../../node/worker/service.ts';
 import type { RedisHost } from '../host.ts';
 import {
   ACCEPTED_DIFFERENCE,

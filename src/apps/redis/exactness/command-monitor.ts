@@ -3,7 +3,7 @@
  * leaves no effect. It slows the server down, so it is started only when it is needed.
  */
 import type { Socket } from 'node:net';
-import { pause } from '../../../service.ts';
+import { pause } from '../../../base/clock.ts';
 import { command } from '../../resp/encode.ts';
 import { dial, type Login } from '../process/login.ts';
 

@@ -2,7 +2,7 @@
  * Collects which keys the commands of a replication stream change. The commands are never executed again: what they do depends
  * on the time, so a key whose expiry was extended just in time would be lost.
  */
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Connection } from './connection.ts';
 
 /** What must be copied. */

@@ -1,6 +1,6 @@
 /** A connection to any Redis server, for keys and values of any bytes. */
 import type { Socket } from 'node:net';
-import { type ErrorCode, ScriptoriumError } from '../../../service.ts';
+import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { RespConnection } from '../../resp/connection.ts';
 import { command } from '../../resp/encode.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';

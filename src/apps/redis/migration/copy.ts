@@ -1,5 +1,5 @@
 /** Copies keys with `DUMP` and `RESTORE`, which keep all of a value: also the expiry of fields, and the groups of a stream. */
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Changed } from './changes.ts';
 import type { Connection, Words } from './connection.ts';
 import { MARKER, type Target } from './target.ts';

@@ -1,7 +1,8 @@
 /** Fills a cluster from an RDB file. A scratch server loads all of the file first, so that no part of a damaged one gets in. */
 import { type FileHandle, open } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { ScriptoriumError, silentLogger } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { silentLogger } from '../../../base/log.ts';
 import { WORKER_USER } from '../process/login.ts';
 import { connectWhenUp, type Server, startServer } from '../process/server.ts';
 import { Feed } from '../replication/feed.ts';

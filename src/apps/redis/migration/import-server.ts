@@ -4,7 +4,8 @@
  */
 
 import type { Socket } from 'node:net';
-import { idleClock, isScriptoriumError, pause, ScriptoriumError, systemClock } from '../../../service.ts';
+import { idleClock, pause, systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { command } from '../../resp/encode.ts';
 import { binaryReplyParser } from '../../resp/reply-parser.ts';
 import { expectLine } from '../replication/sync-link.ts';

@@ -1,5 +1,5 @@
 /** The cluster while an import fills it through its Redis port. It never deletes what somebody else has written. */
-import { isScriptoriumError, ScriptoriumError } from '../../../service.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type CommandTable, commandTableOf } from './changes.ts';
 import type { Connection, Words } from './connection.ts';
 

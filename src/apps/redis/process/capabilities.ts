@@ -3,7 +3,7 @@
  * command that it does not know goes on without it. So the log and snapshots say what their writer could do, and a server that
  * can do less refuses them.
  */
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
 
 /** Earlier versions replicate scripts instead of their effects. */

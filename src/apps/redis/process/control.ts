@@ -1,6 +1,6 @@
 /** The worker's own connection to its Redis server. Clients can close it (`CLIENT KILL`); it is then opened again. */
 import type { Socket } from 'node:net';
-import { pause } from '../../../service.ts';
+import { pause } from '../../../base/clock.ts';
 import { command } from '../../resp/encode.ts';
 import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 import { dial, type Login } from './login.ts';

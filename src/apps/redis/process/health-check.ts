@@ -1,6 +1,8 @@
 /** Looks after a Redis server once a second: notices if it hangs, takes no connections, has changed, or has refused effects. */
 
-import { type Logger, PeriodicTask, pause, setStallAwareTimeout, systemClock } from '../../../service.ts';
+import { pause, setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/log.ts';
+import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { command } from '../../resp/encode.ts';
 import type { Control } from './control.ts';
 import { dial } from './login.ts';

@@ -5,14 +5,10 @@ import { once } from 'node:events';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
-import {
-  type Logger,
-  pause,
-  randomHex,
-  ScriptoriumError,
-  setStallAwareTimeout,
-  systemClock,
-} from '../../../service.ts';
+import { pause, setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { randomHex } from '../../../base/random.ts';
 import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 

@@ -1,5 +1,5 @@
 /** Sets a Redis server up for its place behind the log. */
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
 
 const SETTINGS: Readonly<Record<string, string>> = {

@@ -1,6 +1,6 @@
 /** The users of a worker's Redis servers: those in a file like Redis' `aclfile`, or else those that a server has. */
 import { readFile } from 'node:fs/promises';
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Control, Refusal } from './control.ts';
 import { WORKER_USER } from './login.ts';
 

@@ -1,6 +1,7 @@
 /** Gets the whole state of a Redis server in its format RDB. The server forks for that, and goes on meanwhile. */
 import type { Socket } from 'node:net';
-import { SNAPSHOT_BLOCK_BYTES, setStallAwareTimeout, systemClock } from '../../../service.ts';
+import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import { command } from '../../resp/encode.ts';
 import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';

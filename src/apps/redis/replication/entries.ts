@@ -2,7 +2,7 @@
  * The log entries of the Redis engine: a u8 that says the kind, and bytes. Effects that belong together may be too long for
  * one entry. They count only when their last entry is committed in the same term.
  */
-import { MAX_ENTRY_BYTES } from '../../../service.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
 export const KIND = {
   /** What a server must be able to do to understand the entries that follow; see abilities.ts. */

@@ -6,7 +6,8 @@
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { randomHex, setStallAwareTimeout, systemClock } from '../../../service.ts';
+import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
+import { randomHex } from '../../../base/random.ts';
 import * as resp from '../../resp/encode.ts';
 import { command } from '../../resp/encode.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';

@@ -3,7 +3,7 @@
  * offset, which counts its bytes.
  */
 import type { Socket } from 'node:net';
-import { pause } from '../../../service.ts';
+import { pause } from '../../../base/clock.ts';
 import { command } from '../../resp/encode.ts';
 import type { Login } from '../process/login.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';

@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { splitAddress } from '../../../hosting.ts';
-import { systemClock } from '../../../service.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { splitAddress } from '../../../net/address.ts';
 import * as resp from '../../resp/encode.ts';
 import { matchesGlob } from '../../resp/glob.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';

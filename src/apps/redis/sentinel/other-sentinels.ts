@@ -1,7 +1,8 @@
 /** The Sentinel ports of the other workers. The leader knows all workers that run, and each of them tells its own port. */
 
-import { splitAddress, type workerStatus } from '../../../hosting.ts';
-import { idleClock } from '../../../service.ts';
+import { idleClock } from '../../../base/clock.ts';
+import { splitAddress } from '../../../net/address.ts';
+import type { workerStatus } from '../../../net/rpc/status-queries.ts';
 import { redisIn } from '../status.ts';
 
 /** However many clients ask, the workers are asked no more often than this. */

@@ -4,7 +4,7 @@
  */
 
 import { EventEmitter, once } from 'node:events';
-import { idleClock } from '../../../service.ts';
+import { idleClock } from '../../../base/clock.ts';
 import type { RedisHost } from '../host.ts';
 import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';

@@ -1,6 +1,6 @@
 /** Admission control: judges a request by its head, before any of its body is kept. */
 import { isIP } from 'node:net';
-import { isLoopback } from '../../../hosting.ts';
+import { isLoopback } from '../../../net/address.ts';
 import { ANYBODY, type Caller, NOBODY } from './access.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';

@@ -1,5 +1,8 @@
 /** The open requests to a handler, at a port or in an application's server: bounds them, drops slow clients, and stops in order. */
-import { counter, FULL_PORT, gauge, type ServiceMetric, type TroubleKind, type Troubles } from '../../../service.ts';
+
+import { FULL_PORT } from '../../../base/troubles/kinds.ts';
+import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
+import { counter, gauge, type ServiceMetric } from '../../../net/status/services.ts';
 import { type Admitted, busy, Refusal } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
 import type { Exchange, Handler } from './exchange.ts';

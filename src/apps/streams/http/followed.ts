@@ -1,6 +1,8 @@
 /** Hot reloading: a value that is read from files, and again when they change. */
-import { followFiles, timesOf } from '../../../hosting.ts';
-import { type Logger, type Troubles, UNUSABLE_FILE } from '../../../service.ts';
+import { followFiles, timesOf } from '../../../base/follow-files.ts';
+import type { Logger } from '../../../base/log.ts';
+import { UNUSABLE_FILE } from '../../../base/troubles/kinds.ts';
+import type { Troubles } from '../../../base/troubles/troubles.ts';
 
 export interface Followed<T> {
   /** From the last files that could be used. */

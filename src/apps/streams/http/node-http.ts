@@ -2,7 +2,10 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
-import { addressOf, allClosed, LOOPBACK_ONLY, openPort } from '../../../hosting.ts';
+import { addressOf } from '../../../net/address.ts';
+import { allClosed } from '../../../net/lingering-close.ts';
+import { openPort } from '../../../net/port.ts';
+import { LOOPBACK_ONLY } from '../../../net/security.ts';
 import type { Followed } from './followed.ts';
 import type { HttpListener, ListenerOptions, RequestEvents } from './listener.ts';
 import { headOf, MAX_PIPELINED, NodeResponder } from './node-request.ts';

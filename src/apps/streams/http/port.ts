@@ -4,23 +4,15 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
-import {
-  addressOf,
-  chooseUws,
-  descriptorBudget,
-  isLoopback,
-  type Security,
-  type TransportChoice,
-} from '../../../hosting.ts';
-import {
-  gauge,
-  ScriptoriumError,
-  type ServiceMetric,
-  systemClock,
-  type TroubleKind,
-  type Troubles,
-  UNUSABLE_FILE,
-} from '../../../service.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { UNUSABLE_FILE } from '../../../base/troubles/kinds.ts';
+import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
+import { addressOf, isLoopback } from '../../../net/address.ts';
+import { descriptorBudget } from '../../../net/descriptor-budget.ts';
+import { chooseUws, type TransportChoice } from '../../../net/links/transport/select.ts';
+import type { Security } from '../../../net/security.ts';
+import { gauge, type ServiceMetric } from '../../../net/status/services.ts';
 import { admit, type Rules } from './admission.ts';
 import { Calls, type CallsStatus, callMetrics } from './calls.ts';
 import type { Handler } from './exchange.ts';

@@ -2,7 +2,8 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { randomHex, ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { randomHex } from '../../../base/random.ts';
 import type { Caller } from './access.ts';
 
 const VERSION = 1;

@@ -1,8 +1,8 @@
 /** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`, but refuses HTTP/1.0. */
 
 import { STATUS_CODES } from 'node:http';
-import { listenOn, type Uws } from '../../../hosting.ts';
-import { pause } from '../../../service.ts';
+import { pause } from '../../../base/clock.ts';
+import { listenOn, type Uws } from '../../../net/links/transport/uws-port.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import {
   addHeader,

@@ -3,8 +3,8 @@
  * that it has not run.
  */
 
-import { asCommonJs } from '../../../hosting.ts';
-import { optionsCheck, rules } from '../../../service.ts';
+import { optionsCheck, rules } from '../../../base/options.ts';
+import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
 import { releaseOf } from '../../typed/release/release.ts';
 import type { Sequence, Sources } from './sequence.ts';

@@ -1,5 +1,5 @@
 /** Tells which calls a state machine takes. It runs in the thread that has loaded the machine. */
-import type { StateMachine } from '../../../service.ts';
+import type { StateMachine } from '../../../node/machine/contract.ts';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';
 import type { JsonSchema } from './from-schema.ts';
 import type { Description, InputSchemas } from './steps.ts';

@@ -1,5 +1,5 @@
 /** Gives each instance of a check the clock and chance of another host. Only the check's own thread may load this. */
-import { Entry } from '../../../service.ts';
+import { Entry } from '../../../node/machine/entry.ts';
 
 /** The time of the first log entry of a check. */
 export const START_MILLIS = Date.UTC(2030, 0, 1);

@@ -1,8 +1,11 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
 
 import { compileFunction } from 'node:vm';
-import { HOST_REQUIRE, loadProgram } from '../../../hosting.ts';
-import { Entry, type StateMachine, textOf } from '../../../service.ts';
+import { HOST_REQUIRE } from '../../../node/machine/code.ts';
+import type { StateMachine } from '../../../node/machine/contract.ts';
+import { Entry } from '../../../node/machine/entry.ts';
+import { loadProgram } from '../../../node/machine/programs/load.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
 import { refusalCount } from '../../typed/runtime/ambient.ts';
 import { MACHINE_RUNTIME } from '../../typed/runtime/bundle.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';

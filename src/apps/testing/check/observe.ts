@@ -1,5 +1,5 @@
 /** Tells how a call of a state machine has ended. */
-import { textOf } from '../../../service.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { decodeValue } from '../../typed/values/index.ts';
 import { show } from './show.ts';

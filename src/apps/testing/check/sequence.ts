@@ -1,6 +1,8 @@
 /** Draws the steps of a check, and shrinks those that fail. It is loaded late, because fast-check is an optional peer. */
 import { types } from 'node:util';
-import { nearest, ScriptoriumError, textOf as textOfError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { nearest } from '../../../base/options.ts';
+import { textOf as textOfError } from '../../../node/machine/result-writer.ts';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../typed/format/calls.ts';
 import { encodeValue } from '../../typed/values/index.ts';
 import { type Arbitrary, fc } from './fast-check.ts';

@@ -1,5 +1,5 @@
 /** The messages between `checkMachine` and its worker thread. */
-import type { Bundle } from '../../../hosting.ts';
+import type { Bundle } from '../../../node/machine/code.ts';
 import type { JsonSchema } from './from-schema.ts';
 
 /** `text` is the step as a report shows it. */

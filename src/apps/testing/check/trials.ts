@@ -1,7 +1,9 @@
 /** What tries a state machine out without a cluster, for `checkMachine` and for the commands that measure one. */
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';
-import { ScriptoriumError, systemClock, textOf } from '../../../service.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
 import { startThread } from '../../typed/release/start-thread.ts';
 import type { Description, Setup, Trial, Verdict } from './steps.ts';
 

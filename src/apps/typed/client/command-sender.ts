@@ -3,16 +3,11 @@
  * bytes for a command of its own, so a client's first calls wait until the cluster has said that its machine is typed.
  */
 
-import {
-  Batcher,
-  DEFAULT_DEADLINE_MILLIS,
-  isScriptoriumError,
-  type LogService,
-  MAX_ENTRY_BYTES,
-  type ProposeOptions,
-  ScriptoriumError,
-  systemClock,
-} from '../../../service.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import { Batcher } from '../../../net/rpc/batcher.ts';
+import { DEFAULT_DEADLINE_MILLIS, type LogService, type ProposeOptions } from '../../../node/client/log-service.ts';
 import { inDoubt } from '../../logs/client/sender.ts';
 import { type Call, type CallOutcome, decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../format/calls.ts';
 import { utf8Length } from '../values/text.ts';

@@ -1,5 +1,5 @@
 /** The logs of a typed state machine's events, as its client sees them. */
-import type { LogService } from '../../../service.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 import { asJson } from '../../logs/client/decoder.ts';
 import type { NamedLog } from '../../logs/client/named-log.ts';
 import { NamedLogs } from '../../logs/client/named-logs.ts';

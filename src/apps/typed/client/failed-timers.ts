@@ -1,5 +1,7 @@
 /** What an operator does with timers that have thrown. */
-import { type CallOptions, checkArgument, type LogService, rules } from '../../../service.ts';
+
+import { checkArgument, rules } from '../../../base/options.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { TYPED_COMMAND } from '../format/calls.ts';
 import { FAILED_PAGE, FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';

@@ -1,14 +1,13 @@
 /** The client of a typed state machine. It knows the machine's type only, and never runs its code. */
+
+import { onAbort } from '../../../base/abort.ts';
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
 import {
   CALL_RULES,
   type CallOptions,
-  checkArgument,
   type LogService,
-  onAbort,
-  optionsCheck,
   type ProposeOptions,
-  rules,
-} from '../../../service.ts';
+} from '../../../node/client/log-service.ts';
 import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';

@@ -1,12 +1,7 @@
 /** Turns what a typed state machine answers into results and errors. */
 
-import {
-  type CallOptions,
-  type InputIssue,
-  isScriptoriumError,
-  type LogService,
-  ScriptoriumError,
-} from '../../../service.ts';
+import { type InputIssue, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import {
   type CallOutcome,
   decodeOutcomes,

@@ -1,5 +1,7 @@
 /** Reads the state of a typed state machine without a query of its own. */
-import { CALL_RULES, type CallOptions, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
+
+import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { CALL_RULES, type CallOptions, type LogService } from '../../../node/client/log-service.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
 import { encodeValue } from '../values/index.ts';

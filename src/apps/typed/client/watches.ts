@@ -2,7 +2,9 @@
  * The watched queries of one client. A watcher asks only when its reader wants the next answer, so a slow one skips
  * answers and holds none. Watchers that wait for the same answer to change share one request.
  */
-import { type LogService, onAbort } from '../../../service.ts';
+
+import { onAbort } from '../../../base/abort.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from '../../logs/client/long-polls.ts';
 import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';

@@ -11,7 +11,10 @@
  *
  * The answer has an outcome for each call, or else one (none for those that only throw): a `u8 status` and a value.
  */
-import { ByteReader, putU32, ScriptoriumError } from '../../../service.ts';
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { putU32 } from '../../../wire/byte-writer.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */

@@ -1,6 +1,6 @@
 /** The types of a typed state machine, from which those of its client follow. No code. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { StateMachineFactory } from '../../../service.ts';
+import type { StateMachineFactory } from '../../../node/machine/contract.ts';
 
 export type SchemaIssue = StandardSchemaV1.Issue;
 

@@ -3,7 +3,7 @@
  * it did. So old and new code can be asked the same, and an idempotency key does not answer in the handler's place.
  */
 import { crc32 } from 'node:zlib';
-import type { MachineRuntime } from '../../../service.ts';
+import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import {
   type Call,

@@ -1,5 +1,5 @@
 /** Binary format of watched queries. The worker answers them; the state machine sees only the query inside. */
-import { codec } from '../../../service.ts';
+import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 const { custom, rest, struct, tagged, u32 } = codec;

@@ -1,7 +1,7 @@
 /** Gives a command the clock and chance of its log entry, and keeps those of the host out of all else that a machine does. */
 import crypto from 'node:crypto';
 import os from 'node:os';
-import { Entry } from '../../../service.ts';
+import { Entry } from '../../../node/machine/entry.ts';
 import { callerIn, isCausedByUser, placeOf, tracedError } from './frames.ts';
 import {
   currentScope,

@@ -1,5 +1,5 @@
 /** Knows which part of a machine runs, and lets a guard stand in for a function of the host meanwhile. */
-import type { EntryContext } from '../../../service.ts';
+import type { EntryContext } from '../../../node/machine/contract.ts';
 import { callerIn, placeOf, tracedError } from './frames.ts';
 
 /** The entry that is applied, or else the name of what runs without one, such as "a query". */

@@ -1,8 +1,9 @@
 /** Turns what an application or a test names as its state machine into the code that workers run. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { type Bundle, bundleModule } from '../../../hosting.ts';
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { bundleModule } from '../../../node/machine/bundle.ts';
+import type { Bundle } from '../../../node/machine/code.ts';
 import type { Machine } from '../format/definition.ts';
 import { type Frame, originOf, stampOf } from '../runtime/origin.ts';
 import { startThread } from './start-thread.ts';

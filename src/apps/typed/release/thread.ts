@@ -3,8 +3,10 @@
  * the application, and loading a state machine replaces globals.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { type Bundle, bundleCall, loadProgram } from '../../../hosting.ts';
-import { isScriptoriumError, type ScriptoriumError } from '../../../service.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
+import { bundleCall } from '../../../node/machine/bundle.ts';
+import type { Bundle } from '../../../node/machine/code.ts';
+import { loadProgram } from '../../../node/machine/programs/load.ts';
 import type { Machine } from '../format/definition.ts';
 import { traitsOf } from './traits.ts';
 

@@ -3,7 +3,8 @@
  * they outlive whatever that does. In a snapshot, `HEAD` is followed by the pieces and then the runs of each state.
  */
 import { crc32 } from 'node:zlib';
-import { codec, type Entry } from '../../../service.ts';
+import type { Entry } from '../../../node/machine/entry.ts';
+import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME, type Call } from '../format/calls.ts';
 import type { RollbackBounds } from '../format/definition.ts';
 import type { KeptFigures, RollbackAnswer, RollbackFigures, RollbackReport } from '../format/rollback.ts';

@@ -1,5 +1,7 @@
 /** Shows which states are kept from before migrations, and brings the time into the log when one has had its own. */
-import { formatBytes, formatCounted, type Service, type ServiceStatus, type WorkerContext } from '../../../service.ts';
+import { formatBytes, formatCounted } from '../../../base/format.ts';
+import type { ServiceStatus } from '../../../net/status/services.ts';
+import type { Service, WorkerContext } from '../../../node/worker/service.ts';
 import { TYPED_COMMAND } from '../format/calls.ts';
 import type { KeptFigures, RollbackFigures } from '../format/rollback.ts';
 

@@ -1,6 +1,7 @@
 /** What one run of a handler has taken from outside the state, and checksums of what it has shown there. */
 import { crc32 } from 'node:zlib';
-import { codec, type Entry } from '../../../service.ts';
+import type { Entry } from '../../../node/machine/entry.ts';
+import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CommandContext, Handler } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';

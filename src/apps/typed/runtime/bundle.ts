@@ -4,7 +4,7 @@
  * changes the runtime, at one log entry.
  */
 
-import type { MachineRuntime } from '../../../service.ts';
+import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { outcomesOf, probesFor } from '../format/probes.ts';
 import { whileLoading } from './ambient.ts';

@@ -1,5 +1,7 @@
 /** Runs the commands of a typed state machine. Each changes state, timers and events together, or none of them. */
-import type { Entry, EntryContext } from '../../../service.ts';
+
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import type { Entry } from '../../../node/machine/entry.ts';
 import { type Call, type CallOutcome, isWorded, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';

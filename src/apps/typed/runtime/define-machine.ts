@@ -1,6 +1,6 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
-import { ScriptoriumError } from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { CALL_NAME, isTakenLogName } from '../format/calls.ts';
 import type {
   CheckedDefinition,

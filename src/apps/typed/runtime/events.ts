@@ -1,7 +1,8 @@
 /** The events of the command that runs. All that could refuse one is checked when it is emitted, so that `commit` cannot fail. */
 
 import { types } from 'node:util';
-import { type EntryContext, MAX_ENTRY_BYTES } from '../../../service.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import type { EntryContext } from '../../../node/machine/contract.ts';
 import { isJson } from '../../logs/format/json.ts';
 import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';

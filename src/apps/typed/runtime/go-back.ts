@@ -2,7 +2,10 @@
  * Old code takes the state from before a migration, and runs on it again what has taken effect since. It must change nothing
  * else: events, timers and idempotency keys are what others have seen, or were promised, so they stay as they are.
  */
-import { type CodeChange, Entry, formatCounted } from '../../../service.ts';
+
+import { formatCounted } from '../../../base/format.ts';
+import type { CodeChange } from '../../../node/machine/contract.ts';
+import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';

@@ -6,7 +6,8 @@
  * input as `u8 length` and bytes (or `u8 HASHED` and its fingerprint), the outcome's `u8 status`, and its value.
  */
 import { hash } from 'node:crypto';
-import { ByteReader, ByteWriter } from '../../../service.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../logs/format/records.ts';
 import { Tail } from '../../logs/state/tiers/tail.ts';
 import { CALL_NAME, type Call, type CallOutcome } from '../format/calls.ts';

@@ -2,14 +2,11 @@
  * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
  * the lower kinds on to its named logs.
  */
-import {
-  type CodeChange,
-  Entry,
-  type EntryContext,
-  type RestoreMark,
-  type StateMachine,
-  textOf,
-} from '../../../service.ts';
+
+import type { RestoreMark } from '../../../core/types.ts';
+import type { CodeChange, EntryContext, StateMachine } from '../../../node/machine/contract.ts';
+import { Entry } from '../../../node/machine/entry.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import { CallCounts } from '../format/call-counts.ts';
 import {

@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { CallLocation } from '../../../hosting.ts';
+import type { CallLocation } from '../../../node/machine/code.ts';
 
 /** A test runner or a bundle may have its own copy of this file. */
 const ORIGIN = Symbol.for('scriptorium/machine#defineMachine');

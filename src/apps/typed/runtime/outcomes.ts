@@ -1,6 +1,7 @@
 /** Turns what a schema or handler does into an outcome. Outcomes are results in the log, so nothing in them may depend on the host. */
 import { types } from 'node:util';
-import { type InputIssue, MAX_ERROR_CHARACTERS, textOf } from '../../../service.ts';
+import type { InputIssue } from '../../../base/errors.ts';
+import { MAX_ERROR_CHARACTERS, textOf } from '../../../node/machine/result-writer.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';

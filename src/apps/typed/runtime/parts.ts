@@ -4,7 +4,9 @@
  * The pieces of kept states, keys, timers, named logs and the store follow in this order.
  */
 import { hash } from 'node:crypto';
-import { ByteReader, ByteWriter, type CodeChange, u32At } from '../../../service.ts';
+import type { CodeChange } from '../../../node/machine/contract.ts';
+import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';

@@ -1,5 +1,5 @@
 /** The state machine's side of the trial of a deploy. Only copies of the state are asked; see format/probes.ts. */
-import { Entry } from '../../../service.ts';
+import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';

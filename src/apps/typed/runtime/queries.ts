@@ -1,5 +1,5 @@
 /** Answers the queries of a typed state machine, from its state alone. */
-import { MAX_RESULT_BYTES } from '../../../service.ts';
+import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';

@@ -1,5 +1,7 @@
 /** The service that shows which typed state machine runs, and what became of the calls of its commands. */
-import { formatCount, type Service, type ServiceStatus } from '../../../service.ts';
+import { formatCount } from '../../../base/format.ts';
+import type { ServiceStatus } from '../../../net/status/services.ts';
+import type { Service } from '../../../node/worker/service.ts';
 import { type CallsReport, commandFigures } from '../format/call-counts.ts';
 
 /** Even with the longest names, so many fit the status of a service. */

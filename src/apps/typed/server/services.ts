@@ -1,14 +1,10 @@
 /** The services for the queries and the timers of a typed state machine. */
 
 import { createHash } from 'node:crypto';
-import {
-  type Caller,
-  FULL_SHARE,
-  randomHex,
-  ScriptoriumError,
-  type Service,
-  type WorkerContext,
-} from '../../../service.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { randomHex } from '../../../base/random.ts';
+import { FULL_SHARE } from '../../../core/limits.ts';
+import type { Caller, Service, WorkerContext } from '../../../node/worker/service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';

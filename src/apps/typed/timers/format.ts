@@ -1,5 +1,5 @@
 /** The bytes of timers: their commands and queries, and their part of a snapshot. */
-import { codec } from '../../../service.ts';
+import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import type { Timer } from './queue.ts';
 

@@ -1,5 +1,6 @@
 /** What a worker reports of the timers of a typed state machine. It quotes errors of users' code. */
-import { formatCount, formatCounted, formatSpan, type ServiceStatus, type StatusTile } from '../../../service.ts';
+import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
+import type { ServiceStatus, StatusTile } from '../../../net/status/services.ts';
 
 /** The timers of a typed state machine. */
 export interface TimerFigures {

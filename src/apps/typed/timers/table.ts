@@ -1,5 +1,6 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
-import { ByteReader, ByteWriter } from '../../../service.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { SmallMap } from '../values/small-map.ts';
 import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
 import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { keepShape } from '../../../service.ts';
+import { keepShape } from '../../../base/keep-shape.ts';
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,

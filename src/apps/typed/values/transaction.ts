@@ -1,4 +1,4 @@
-import { keepShape } from '../../../service.ts';
+import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
 import { UnstorableValue } from './format.ts';

@@ -15,11 +15,12 @@ import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { advertisedBy } from '../../../net/rpc/server-options.ts';
+import type { WorkerNode } from '../../../node/worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
 import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfWorker } from '../../../ops/admin/nodes.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import { checkArchiveOptions, WorkerNode } from '../../../start-worker.ts';
+import { checkArchiveOptions, launchWorker } from '../../../start-worker.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
@@ -288,7 +289,7 @@ export async function runWorker(
             security: place.tls,
             log,
           });
-    return await WorkerNode.start({
+    return await launchWorker({
       ...place,
       machine: engine ?? stateMachine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,

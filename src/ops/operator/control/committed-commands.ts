@@ -107,7 +107,16 @@ const RETRY_MILLIS = 200;
 /** A snapshot may be dropped between being listed and being read, and a connection may break. */
 const ATTEMPTS = 3;
 
-/** Documented where it is exported, in src/on-demand.ts. */
+/**
+ * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
+ * scribes, and from the cluster's archive what they have dropped, so it costs the workers nothing.
+ * To go on later, remember the last index and ask from the next one.
+ * @example
+ *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
+ *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
+ * @throws RANGE_GONE if commands that are wanted have been dropped, or a restore has lost the entry before `from`; UNREACHABLE,
+ * CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
+ */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);

@@ -14,7 +14,11 @@ export const COMPILED = join(ROOT, 'dist', 'src');
 
 /** The modules that the simulator calls. The imports are never run: they only give the types. */
 const CALLED = {
-  'index.js': () => import('../../../../src/index.ts'),
+  'node/client/client.js': () => import('../../../../src/node/client/client.ts'),
+  'ops/operator/control/committed-commands.js': () =>
+    import('../../../../src/ops/operator/control/committed-commands.ts'),
+  'roll-back.js': () => import('../../../../src/roll-back.ts'),
+  'start-worker.js': () => import('../../../../src/start-worker.ts'),
   'logs.js': () => import('../../../../src/logs.ts'),
   'machine.js': () => import('../../../../src/machine.ts'),
   'apps/streams/server.js': () => import('../../../../src/apps/streams/server.ts'),

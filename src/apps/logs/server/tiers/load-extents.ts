@@ -1,5 +1,6 @@
 /** Reads many extents with few calls. Packs are sorted by log, so those of neighbouring logs lie side by side. */
-import { type PackStore, spansOf } from '../../../../service.ts';
+import type { PackStore } from '../../../../net/rpc/packs.ts';
+import { spansOf } from '../../../../wire/pack.ts';
 import { recordsOf } from '../../format/packed-page.ts';
 import type { Extent } from '../../format/tiers.ts';
 

@@ -2,7 +2,10 @@
  * Builds one pack: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
  * come too late, and changes nothing then.
  */
-import { isScriptoriumError, MAX_ENTRY_BYTES, MAX_PLAN_BYTES, PackPlan, putU64 } from '../../../../service.ts';
+import { isScriptoriumError } from '../../../../base/errors.ts';
+import { MAX_ENTRY_BYTES } from '../../../../core/limits.ts';
+import { putU64 } from '../../../../wire/byte-writer.ts';
+import { MAX_PLAN_BYTES, PackPlan } from '../../../../wire/pack-plan.ts';
 import { type Flush, MAX_PLANNED, type Plan, type Repack, type Trim } from '../../format/plans.ts';
 import { joined, RECORD_HEADER_BYTES, recordAfter, recordTime, TIME_OFFSET } from '../../format/records.ts';
 import {

@@ -3,7 +3,9 @@
  * on side by side, each a pack at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
-import { isScriptoriumError, systemClock } from '../../../../service.ts';
+
+import { systemClock } from '../../../../base/clock.ts';
+import { isScriptoriumError } from '../../../../base/errors.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';

@@ -2,7 +2,7 @@
  * The thresholds at which records are flushed from memory to packs. The defaults suit everybody; tests and the simulator
  * make them small.
  */
-import { MAX_PACK_BYTES } from '../../../../service.ts';
+import { MAX_PACK_BYTES } from '../../../../wire/pack.ts';
 
 export interface Packing {
   /** Tails are packed when they have so many bytes together. The other sizes follow from it. */

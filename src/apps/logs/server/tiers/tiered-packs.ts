@@ -1,11 +1,9 @@
 /** Reads a pack where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
-import {
-  type ColdTier,
-  isScriptoriumError,
-  type PackRange,
-  type PackStore,
-  ScriptoriumError,
-} from '../../../../service.ts';
+
+import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
+import type { PackRange } from '../../../../core/types.ts';
+import type { PackStore } from '../../../../net/rpc/packs.ts';
+import type { ColdTier } from '../../../../node/worker/service.ts';
 
 export class TieredPacks implements PackStore {
   readonly write: PackStore['write'];

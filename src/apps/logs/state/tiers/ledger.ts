@@ -2,7 +2,11 @@
  * Space accounting: counts what all logs together hold in memory and in each pack. A pack that nothing lies in any more is
  * forgotten.
  */
-import { type ByteReader, type ByteWriter, MAX_LATER_PACKS, type PackRange } from '../../../../service.ts';
+
+import type { PackRange } from '../../../../core/types.ts';
+import type { ByteReader } from '../../../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../../../wire/byte-writer.ts';
+import { MAX_LATER_PACKS } from '../../../../wire/pack.ts';
 import type { Catalog } from '../../format/queries.ts';
 import { IN_MEMORY } from '../../format/tiers.ts';
 import type { Source } from './origins.ts';

@@ -2,7 +2,9 @@
  * Remembers in which commands the records of the tails have come, so that scribes can pack them from their own log. This is no
  * part of the state: a state machine that was restored knows none, and such records are sent to the scribes once more.
  */
-import { PackPlan, type PackRange } from '../../../../service.ts';
+
+import type { PackRange } from '../../../../core/types.ts';
+import { PackPlan } from '../../../../wire/pack-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
 /** A smaller record travels in the plan: to name it takes 34 bytes, and each scribe must read and find it. */

@@ -2,7 +2,7 @@
  * Plans flushes and compactions: finds the work for the leader's packer. A plan is small, so that no command waits long
  * behind the query.
  */
-import { keepShape } from '../../../../service.ts';
+import { keepShape } from '../../../../base/keep-shape.ts';
 import { MIN_BODY_BYTES } from '../../format/body.ts';
 import { recordsOf } from '../../format/packed-page.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';

@@ -1,5 +1,5 @@
 /** The newest records of one log, in a few large buffers. An object for each would take more memory than most records. */
-import { putU32, putU64 } from '../../../../service.ts';
+import { putU32, putU64 } from '../../../../wire/byte-writer.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../format/records.ts';
 import { countWhile } from '../count-while.ts';
 

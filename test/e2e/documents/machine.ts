@@ -1,5 +1,8 @@
 /** Keeps documents by name. Their bytes come as bodies and stay on the scribes, so the state has only their places. */
-import type { PackCatalog, PackRange, StateMachine } from 'scriptorium/service';
+
+import type { PackRange } from '../../../src/core/types.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import type { PackCatalog } from '../../../src/wire/pack.ts';
 
 export const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());

@@ -1,6 +1,8 @@
 /** Takes the bodies of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
-import { type Client, ScriptoriumError } from 'scriptorium';
-import type { PackRange, ServiceFactory } from 'scriptorium/service';
+
+import type { PackRange } from '../../../src/core/types.ts';
+import { type Client, ScriptoriumError } from '../../../src/index.ts';
+import type { ServiceFactory } from '../../../src/service.ts';
 import { decode, encode } from './machine.ts';
 
 /** One ticket is for 3 MiB at most. */
