@@ -3,9 +3,9 @@
 import { hostname } from 'node:os';
 import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
+import type { BuiltInServiceFactory, LazyService } from './node/worker/built-in-service.ts';
 import { WorkerNode, type WorkerOverrides } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
-import type { LazyService, ServiceFactory } from './node/worker/service.ts';
 import type { ArchiveOptions } from './ops/archive/service/open.ts';
 import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
 import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
@@ -39,7 +39,8 @@ const checkArchive = optionsCheck<ArchiveOptions>({
 export const ARCHIVE = nested(checkArchive);
 const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE });
 
-type Settings = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
+/** What this package may give to a worker, which is more than a program can. */
+export type LaunchOptions = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
 
 /** @internal For a worker that starts only once its peers answer: rejects now with the BAD_OPTION that would come then. */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
@@ -47,14 +48,14 @@ export async function checkArchiveOptions(options: ArchiveOptions | undefined): 
 }
 
 /** Options are read at once, so that a wrong one ends the start. Without any, the service runs while the log names an archive. */
-async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFactory | LazyService> {
+async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServiceFactory | LazyService> {
   const load = async () => await (await import('./ops/archive/service/archiver.ts')).archiverWith(options);
   if (Object.values(options).some((value) => value !== undefined)) return await load();
   return { load, isWanted: ({ archive }) => archive !== undefined };
 }
 
-/** @internal Starts a worker for the command line, an embedded node or a test cluster, which give more than a program can. */
-export async function launchWorker(options: Settings, overrides?: WorkerOverrides): Promise<WorkerNode> {
+/** Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster. */
+export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
   const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
   return await WorkerNode.launch(services, options, overrides);

@@ -7,8 +7,8 @@ import { test } from 'node:test';
 import { Client } from '../../src/index.ts';
 import { NAMED_LOGS, type NamedLog, NamedLogs } from '../../src/logs.ts';
 import type { PackStore } from '../../src/net/rpc/packs.ts';
+import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
-import type { ServiceFactory } from '../../src/service.ts';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
@@ -89,7 +89,7 @@ test("the bodies of a user's state machine outlast its log and all servers, and 
 
 test('a catalog that forgets the open pack, or is malformed, is refused', async (context) => {
   let store!: PackStore;
-  const documents: ServiceFactory = ({ openPacks, readApplied }) => {
+  const documents: BuiltInServiceFactory = ({ openPacks, readApplied }) => {
     store = openPacks();
     const livePacks = async () => decode(await readApplied(Buffer.alloc(0)));
     return { bodies: { packBytes: MIB, packMillis: 600_000 }, livePacks, stop: () => store.close() };

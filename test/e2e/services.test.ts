@@ -10,6 +10,7 @@ import { before, describe, type TestContext, test } from 'node:test';
 import type { WorkerNode } from '../../src/index.ts';
 import { Client } from '../../src/index.ts';
 import type { PackStore } from '../../src/net/rpc/packs.ts';
+import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { swapMachine } from '../../src/ops/operator/control/swap.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
@@ -120,7 +121,7 @@ test('packs are written and deleted only by the one service that says which are 
     let store: PackStore | undefined;
     const hooksOf = (name: string) =>
       owners.some((owner) => owner === name) ? { livePacks: async () => catalog } : {};
-    const mine: ServiceFactory = ({ openPacks }) => {
+    const mine: BuiltInServiceFactory = ({ openPacks }) => {
       store = openPacks();
       return { ...hooksOf('mine'), stop: store.close };
     };

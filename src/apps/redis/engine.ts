@@ -14,8 +14,8 @@ import { openPort, type Port } from '../../net/port.ts';
 import { watchForStalls } from '../../net/request-reader.ts';
 import { workerStatus } from '../../net/rpc/status-queries.ts';
 import type { Security } from '../../net/security.ts';
-import type { Engine, EngineContext } from '../../node/worker/engine.ts';
-import type { WorkerContext } from '../../node/worker/service.ts';
+import type { BuiltInContext } from '../../node/worker/built-in-service.ts';
+import type { BuiltInEngine, EngineContext } from '../../node/worker/engine.ts';
 import * as resp from '../resp/encode.ts';
 import { Comparison } from './comparison/service.ts';
 import { policyOf } from './exactness/policy.ts';
@@ -58,9 +58,9 @@ export interface RedisEngineOptions {
   readonly log: Logger;
 }
 
-export class RedisEngine implements Engine {
+export class RedisEngine implements BuiltInEngine {
   readonly name = ENGINE_NAME;
-  readonly services = { comparison: (worker: WorkerContext) => new Comparison(worker, this.#host!, this.#counts) };
+  readonly services = { comparison: (worker: BuiltInContext) => new Comparison(worker, this.#host!, this.#counts) };
   readonly #counts = { comparisons: 0, differences: 0 };
   readonly #options: RedisEngineOptions;
   readonly #router: Router;

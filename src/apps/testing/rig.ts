@@ -9,7 +9,7 @@ import { ScribeNode } from '../../node/scribe/node.ts';
 import type { ScribeNodeOptions } from '../../node/scribe/options.ts';
 import type { WorkerNode, WorkerOverrides } from '../../node/worker/node.ts';
 import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
-import { launchWorker, type WorkerNodeOptions } from '../../start-worker.ts';
+import { type LaunchOptions, launchWorker } from '../../start-worker.ts';
 
 /** The smallest segments, on any file system. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
@@ -82,7 +82,7 @@ export class Rig {
   /** Stops the worker of this id if it runs. Does not wait for the new one to be ready. */
   async startWorker(
     workerId: string,
-    options: Partial<WorkerNodeOptions> & Pick<WorkerNodeOptions, 'machine'>,
+    options: Partial<LaunchOptions> & Pick<LaunchOptions, 'machine'>,
     overrides?: WorkerOverrides,
   ): Promise<WorkerNode> {
     await this.workers.get(workerId)?.stop();

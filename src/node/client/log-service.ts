@@ -7,8 +7,8 @@ export type { CallOptions, ProposeOptions };
 /** Options of `propose`. */
 export interface BodyOptions extends ProposeOptions {
   /**
-   * 1 byte to 17 MiB that pass the state machine by: it gets only their place on the scribes, as `context.body`. They are copied at
-   * once, and are as durable as the command. The cluster needs a service with the hook `bodies`. Worthwhile from about 16 KiB on.
+   * How named logs send large records: 1 byte to 17 MiB that are stored on the scribes beside the command, and that the state
+   * machine never sees. Pass it on if you wrap a `LogService`. A state machine of your own takes none: the call gets BAD_OPTION.
    * @defaultValue none
    */
   readonly body?: Uint8Array;
@@ -66,9 +66,9 @@ export interface LogService {
    */
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
-   * Reads from the scribes what a service has made a ticket for (`PackStore.ticketFor`): straight, or if none can be reached, through a worker.
-   * Resolves with the checked bytes of each range, as views of one buffer. After any error, ask the service for the bytes.
-   * @example const ranges = await client.readRanges(await client.read(Buffer.from('ticket for photo 7')));
+   * How named logs read large records. A worker answers their query with a ticket, and this call fetches the ranges that the ticket
+   * names: straight from the scribes, or through a worker if none can be reached. Resolves with the checked bytes of each range,
+   * as views of one buffer. Pass it on if you wrap a `LogService`; without it, all records travel through a worker.
    * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
    * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */

@@ -2,7 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
-import type { MachineCode, PackRange, RestoreMark } from '../../core/types.ts';
+import type { MachineCode, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -12,11 +12,6 @@ export interface EntryContext {
   readonly term: number;
   /** The leader's timestamp of this entry in milliseconds since 1970. It never decreases. Use it instead of a clock. */
   readonly timestampMillis: number;
-  /**
-   * Where the command's body lies, if it was proposed with one: in the open pack, on a quorum of scribes. A service reads it with
-   * `PackStore.read`, or lets a client do so with `PackStore.ticketFor`.
-   */
-  readonly body?: PackRange | undefined;
   /**
    * Returns a number in [0, 1), the next one with each call, and the same numbers on every worker. Use it instead of other
    * randomness, but never for secrets: who knows the log can compute them.
@@ -79,11 +74,6 @@ export interface StateMachine {
    * no result may depend on it. It is copied to the main thread by structured cloning: keep it small.
    */
   report?(): Readonly<Record<string, unknown>>;
-  /**
-   * For a state machine that keeps bodies: those of later commands lie in the pack with this id, until the next call. 0: no pack is
-   * open. An open pack must not be deleted even if nothing in it is needed yet, so keep the id in the state. It must not throw.
-   */
-  packOpened?(pack: number, context: EntryContext): void;
   /**
    * Called where a restore or a recovery has cut the history, before any command of the new cluster. Clients may still know numbers
    * that were given out in the part that is lost; no other history has `context.index`. It must not throw.

@@ -1,5 +1,5 @@
 /** What a state machine learns about the entry that it applies. */
-import type { EntryContext } from './contract.ts';
+import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
 
@@ -8,17 +8,17 @@ const TWO_32 = 2 ** 32;
  * @example const context = new Entry(1, 1, Date.UTC(2030, 0, 1));
  * @throws Never.
  */
-export class Entry implements EntryContext {
+export class Entry implements BuiltInEntryContext {
   /** The entry's position in the log. */
   readonly index: number;
   /** The term of the leader that appended it. */
   readonly term: number;
   readonly timestampMillis: number;
-  readonly body: EntryContext['body'];
+  readonly body: BuiltInEntryContext['body'];
   #state: number | null = null;
   #stream = 0;
 
-  constructor(index: number, term: number, timestampMillis: number, body?: EntryContext['body']) {
+  constructor(index: number, term: number, timestampMillis: number, body?: BuiltInEntryContext['body']) {
     this.body = body;
     this.index = index;
     this.term = term;

@@ -12,8 +12,9 @@ import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
+import type { BuiltInStateMachine } from './built-in-contract.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { CodeChange, EntryContext, StateMachine } from './contract.ts';
+import type { CodeChange, EntryContext } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
@@ -43,7 +44,7 @@ export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Arr
 }
 
 export class Runner {
-  #machine: StateMachine;
+  #machine: BuiltInStateMachine;
   readonly #crashLocation: CrashLocation;
   readonly #results = new ResultWriter();
   readonly #thrown = new ThrownErrors();
@@ -60,7 +61,7 @@ export class Runner {
   /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
   #span: number | null = null;
 
-  constructor(machine: StateMachine, crashLocation: CrashLocation) {
+  constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation) {
     this.#machine = machine;
     this.#crashLocation = crashLocation;
   }
@@ -186,7 +187,7 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: StateMachine, isFirst = false, change?: CodeChange): void {
+  swap(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');

@@ -14,9 +14,9 @@ import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts
 import type { Access } from '../../net/security.ts';
 import { whoIsBehind } from '../../net/status/protocols.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
+import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
-import type { ColdTier } from './service.ts';
 
 /** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another fetches the packs that are not cold, before it votes. */
 export async function changeMembers(

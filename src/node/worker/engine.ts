@@ -2,6 +2,7 @@
 
 import type { Troubles } from '../../base/troubles/troubles.ts';
 import type { Index, SnapshotBase, Term } from '../../core/types.ts';
+import type { BuiltInServiceFactory } from './built-in-service.ts';
 import type { ServiceFactory } from './service.ts';
 
 /**
@@ -114,4 +115,9 @@ export interface EngineLog {
   catchUp(): Promise<void>;
 }
 
-export const isEngine = (machine: object): machine is Engine => 'start' in machine;
+/** An engine of this package, whose services may use the internal contract. Every `Engine` is also one of these. */
+export interface BuiltInEngine extends Omit<Engine, 'services'> {
+  readonly services?: Readonly<Record<string, BuiltInServiceFactory>>;
+}
+
+export const isEngine = (machine: object): machine is BuiltInEngine => 'start' in machine;

@@ -21,7 +21,7 @@ import { BARRIER } from './apply/applier.ts';
 import { baseAfter } from './apply/snapshot-base.ts';
 import type { WorkerDriver } from './driver.ts';
 import {
-  type Engine,
+  type BuiltInEngine,
   type EngineBatch,
   type EngineLog,
   type EngineServer,
@@ -134,7 +134,7 @@ class EngineHost implements StateHost {
     this.#crash = crash;
   }
 
-  static async open(engine: Engine, crashes: CrashHistory, troubles: Troubles): Promise<EngineHost> {
+  static async open(engine: BuiltInEngine, crashes: CrashHistory, troubles: Troubles): Promise<EngineHost> {
     const crash = new AbortController();
     let host: EngineHost | undefined;
     const server = await engine.start({

@@ -31,13 +31,14 @@ import type { LogService } from '../client/log-service.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
-import { type Engine, isEngine } from './engine.ts';
+import type { BuiltInServiceFactory, LazyService } from './built-in-service.ts';
+import { type BuiltInEngine, type Engine, isEngine } from './engine.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
 import type { CrashLoop } from './restart-policy.ts';
-import type { LazyService, ServiceFactory } from './service.ts';
+import type { ServiceFactory } from './service.ts';
 
 /** The options of a worker that belong to no service. */
 export interface BareWorkerOptions extends ServerOptions, BatchLimits {
@@ -109,9 +110,10 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly replaceAfterMillis?: number | undefined;
 }
 
-/** The options with what only this package gives: shared security, and more about the thread. */
-export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine'> {
-  readonly machine: MachineHostOptions | Engine;
+/** The options with what only this package gives: shared security, more about the thread, and built-in services. */
+export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine' | 'services'> {
+  readonly machine: MachineHostOptions | BuiltInEngine;
+  readonly services?: Readonly<Record<string, BuiltInServiceFactory>> | undefined;
 }
 
 /** What `WorkerNode` gives to each of its incarnations. */
@@ -122,7 +124,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** Shared by all incarnations. */
   readonly troubles: Troubles;
   /** The built-in services, and those of the option `services`. */
-  readonly serviceTable: Readonly<Record<string, ServiceFactory | LazyService>>;
+  readonly serviceTable: Readonly<Record<string, BuiltInServiceFactory | LazyService>>;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;

@@ -18,11 +18,12 @@ import { checkChange, checkQuery } from '../client/commands.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
+import type { BuiltInContext, ColdTier, LivePacks } from './built-in-service.ts';
 import { Admission } from './proposals/admission.ts';
 import { BodySpace } from './proposals/body-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { RunningWorker } from './running-worker.ts';
-import type { Caller, ColdTier, LivePacks, WorkerContext } from './service.ts';
+import type { Caller } from './service.ts';
 import type { SnapshotScheduler } from './snapshots/scheduler.ts';
 import type { Snapshots } from './snapshots/snapshots.ts';
 import { HistoryOnScribes } from './stored-history.ts';
@@ -180,7 +181,7 @@ export class Services {
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
-      if (policy === undefined) throw new Error('no service of this cluster has the hooks `bodies` and `livePacks`');
+      if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take bodies');
       checkArgument('bodies.packBytes', policy.packBytes, integer(1));
       checkArgument('bodies.packMillis', policy.packMillis, integer(1, 3_600_000));
       driver.proposals.packLimits = policy;
@@ -223,7 +224,8 @@ export class Services {
 
   #committed(batch: Batch): void {
     for (const service of this.#running)
-      if (service.hooks?.committed !== undefined) service.tell('committed', (hooks) => hooks.committed?.(batch));
+      if (service.hooks?.batchCommitted !== undefined)
+        service.tell('batchCommitted', (hooks) => hooks.batchCommitted?.(batch));
   }
 
   /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
@@ -310,10 +312,10 @@ export class Services {
     });
   }
 
-  #contextOf(signal: AbortSignal, name: string): Omit<WorkerContext, 'wakeAt'> {
+  #contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'> {
     const { options, driver, host, incarnation, peers, followers, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
-    const read: WorkerContext['read'] = (query, timeoutMillis) =>
+    const read: BuiltInContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
         checkQuery(query);
         checkArgument('timeoutMillis', timeoutMillis, FINITE);

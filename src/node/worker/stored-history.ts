@@ -16,9 +16,9 @@ import { encodePieces } from '../../wire/blob.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
+import type { PackHolder, StoredHistory } from './built-in-service.ts';
 import { whyDistrusted } from './code/bundles.ts';
 import type { Proposal } from './proposals/proposals.ts';
-import type { PackHolder, StoredHistory } from './service.ts';
 
 /** What a worker knows of its scribes, or an operator's command has found out. */
 export interface KnownScribes {

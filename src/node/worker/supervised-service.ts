@@ -15,7 +15,8 @@ import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts'
 import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { PackCatalog } from '../../wire/pack.ts';
-import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from './service.ts';
+import type { BuiltInContext, BuiltInService, BuiltInServiceFactory, LazyService } from './built-in-service.ts';
+import type { Caller } from './service.ts';
 
 const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
@@ -37,16 +38,16 @@ export interface Supervision {
   /** For `wakeAt`. Its timers may fire early. */
   readonly alarmClock: Clock;
   readonly troubles: Troubles;
-  contextOf(signal: AbortSignal, name: string): Omit<WorkerContext, 'wakeAt'>;
+  contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'>;
   /** Has `applied` or `missedReport` called soon. */
   requestReport(): void;
 }
 
 interface Instance {
-  readonly worker: WorkerContext;
+  readonly worker: BuiltInContext;
   readonly ending: AbortController;
   readonly alarm: Alarm;
-  hooks: Service;
+  hooks: BuiltInService;
 }
 
 interface OpenRead {
@@ -54,10 +55,10 @@ interface OpenRead {
   reject(error: unknown): void;
 }
 
-const loaded = new WeakMap<LazyService, ServiceFactory>();
+const loaded = new WeakMap<LazyService, BuiltInServiceFactory>();
 
 /** After this, the service starts without a pause in which queries would be refused. */
-export async function preload(service: ServiceFactory | LazyService): Promise<void> {
+export async function preload(service: BuiltInServiceFactory | LazyService): Promise<void> {
   if (typeof service !== 'function') loaded.set(service, await service.load());
 }
 
@@ -65,14 +66,14 @@ export class SupervisedService {
   readonly name: string;
   /** Whether the state machine names it. */
   isRequired = false;
-  readonly #source: ServiceFactory | LazyService;
+  readonly #source: BuiltInServiceFactory | LazyService;
   readonly #parts: Supervision;
   readonly #reads = new Set<OpenRead>();
   readonly #readTimer: WakeTimer;
   /** Null while it is being loaded, and in the pause after a failure. */
   #instance: Instance | null = null;
   /** Those of the last instance that was made. */
-  #lastHooks: Service | null = null;
+  #lastHooks: BuiltInService | null = null;
   /** Null while no report tells of the present state. */
   #report: { readonly value: unknown } | null = null;
   #awaitsReport = false;
@@ -82,7 +83,7 @@ export class SupervisedService {
   #cancelRestart: (() => void) | null = null;
   #isStopped = false;
 
-  constructor(name: string, source: ServiceFactory | LazyService, parts: Supervision) {
+  constructor(name: string, source: BuiltInServiceFactory | LazyService, parts: Supervision) {
     this.name = name;
     this.#source = source;
     this.#parts = parts;
@@ -90,7 +91,7 @@ export class SupervisedService {
   }
 
   /** Null while the service is down. */
-  get hooks(): Service | null {
+  get hooks(): BuiltInService | null {
     return this.#instance?.hooks ?? null;
   }
 
@@ -101,7 +102,7 @@ export class SupervisedService {
   }
 
   /** Whether it has this hook when it is up. Of one that was never made nobody knows: then, whether the state needs it. */
-  mayHave(hook: keyof Service): boolean {
+  mayHave(hook: keyof BuiltInService): boolean {
     return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
   }
 
@@ -143,7 +144,7 @@ export class SupervisedService {
   }
 
   /** Calls a hook that the service must not miss, so it is made again if the hook fails. */
-  tell(hook: string, call: (hooks: Service) => unknown): void {
+  tell(hook: string, call: (hooks: BuiltInService) => unknown): void {
     const instance = this.#instance;
     if (instance === null) return;
     try {
@@ -228,7 +229,7 @@ export class SupervisedService {
     });
   }
 
-  #make(factory: ServiceFactory): void {
+  #make(factory: BuiltInServiceFactory): void {
     this.#fault = null;
     const ending = new AbortController();
     const context = this.#parts.contextOf(ending.signal, this.name);
@@ -268,7 +269,7 @@ export class SupervisedService {
     await this.#windDown('stop', instance.hooks);
   }
 
-  async #windDown(hook: 'flush' | 'stop', hooks: Service | null): Promise<void> {
+  async #windDown(hook: 'flush' | 'stop', hooks: BuiltInService | null): Promise<void> {
     const earlier = this.#fault; // it would be the cause of a further one
     await this.#within(STOP_MILLIS, () => hooks?.[hook]?.()).catch(
       (error: unknown) => earlier ?? this.#noteFault(hook, error),
@@ -353,7 +354,7 @@ export class SupervisedService {
 /** Rings once at a time of the log's clock, on the leader, and again after a pause until `ring` succeeds. */
 class Alarm {
   readonly #clock: Clock;
-  readonly #worker: Pick<WorkerContext, 'isLeader' | 'loggedMillis'>;
+  readonly #worker: Pick<BuiltInContext, 'isLeader' | 'loggedMillis'>;
   readonly #ring: () => Promise<boolean>;
   readonly #timer: WakeTimer;
   #at: number | null = null;
@@ -361,7 +362,7 @@ class Alarm {
   #retryAt = 0;
   #ringingSince: number | null = null;
 
-  constructor(clock: Clock, worker: Pick<WorkerContext, 'isLeader' | 'loggedMillis'>, ring: () => Promise<boolean>) {
+  constructor(clock: Clock, worker: Pick<BuiltInContext, 'isLeader' | 'loggedMillis'>, ring: () => Promise<boolean>) {
     this.#clock = clock;
     this.#worker = worker;
     this.#ring = ring;

@@ -13,13 +13,14 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
-import type { StateMachine, StateMachineFactory } from '../../../src/node/machine/contract.ts';
+import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
+import type { StateMachineFactory } from '../../../src/node/machine/contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { MemoryPacks } from './memory-packs.ts';
 
 export class LocalLogs {
   readonly #create: StateMachineFactory;
-  #machine: StateMachine;
+  #machine: BuiltInStateMachine;
   now = 1000;
   /** Number of commands so far. */
   index = 0;

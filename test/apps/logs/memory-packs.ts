@@ -4,7 +4,7 @@ import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { PackRange } from '../../../src/core/types.ts';
 import type { PackStore } from '../../../src/net/rpc/packs.ts';
-import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/pack-plan.ts';
 import { fitsTicket, RANGES } from '../../../src/wire/ticket.ts';
@@ -28,14 +28,14 @@ export class MemoryPacks implements PackStore {
   }
 
   /** Gives a body its place as a leader does, at the entry `index`. */
-  place(machine: StateMachine, index: number, body: Uint8Array): PackRange {
+  place(machine: BuiltInStateMachine, index: number, body: Uint8Array): PackRange {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
     this.stored.set(this.#open, Buffer.concat([before, body]));
     return { pack: this.#open, offset: before.length, length: body.length };
   }
 
-  open(machine: StateMachine, index: number, pack: number): void {
+  open(machine: BuiltInStateMachine, index: number, pack: number): void {
     this.#open = pack;
     if (pack !== 0) this.stored.set(pack, Buffer.alloc(0));
     machine.packOpened?.(pack, new Entry(index, 1, 0));

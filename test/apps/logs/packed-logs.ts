@@ -11,7 +11,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import type { ColdTier } from '../../../src/node/worker/service.ts';
+import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
 import { MemoryPacks } from './memory-packs.ts';
 
 export class PackedLogs {

@@ -14,7 +14,7 @@ import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import type { ColdTier } from '../../../src/node/worker/service.ts';
+import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
 import { MAX_LATER_PACKS } from '../../../src/wire/pack.ts';
 import { MemoryPacks } from './memory-packs.ts';
 import { PackedLogs } from './packed-logs.ts';

@@ -11,8 +11,8 @@ import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { MemoryUse } from '../../../src/core/types.ts';
 import { defineMachine, type FailedTimer, machineClient } from '../../../src/machine.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
+import type { BuiltInContext } from '../../../src/node/worker/built-in-service.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
-import type { WorkerContext } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { Running } from './runtime/running.ts';
 
@@ -149,7 +149,7 @@ function leader() {
   const start = clock.now() - 1;
   const now = (): number => clock.now() - start;
   const world = { leads: true, share: 0, proposals: 0, fired: 0 };
-  const worker: Partial<WorkerContext> = {
+  const worker: Partial<BuiltInContext> = {
     client: {
       async proposeBatch(commands, options) {
         world.proposals++;
@@ -168,7 +168,7 @@ function leader() {
     alarmClock: clock,
     troubles: new Troubles(silentLogger),
     requestReport() {},
-    contextOf: () => worker as WorkerContext,
+    contextOf: () => worker as BuiltInContext,
   });
   job.start();
   const set = (millis: number): void => {

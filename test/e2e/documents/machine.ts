@@ -1,13 +1,13 @@
 /** Keeps documents by name. Their bytes come as bodies and stay on the scribes, so the state has only their places. */
 
 import type { PackRange } from '../../../src/core/types.ts';
-import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import type { PackCatalog } from '../../../src/wire/pack.ts';
 
 export const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());
 
-export default function documents(): StateMachine {
+export default function documents(): BuiltInStateMachine {
   let stored = new Map<string, PackRange>();
   /** The entry of the last change, the newest pack, and the one that may still get bodies, or 0. */
   let packs = { index: 0, through: 0, open: 0 };

@@ -2,7 +2,7 @@
 
 import type { PackRange } from '../../../src/core/types.ts';
 import { type Client, ScriptoriumError } from '../../../src/index.ts';
-import type { ServiceFactory } from '../../../src/service.ts';
+import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { decode, encode } from './machine.ts';
 
 /** One ticket is for 3 MiB at most. */
@@ -10,7 +10,7 @@ const TICKET_BYTES = 2 ** 21;
 const MAX_DOCUMENT_BYTES = 10 * 2 ** 20;
 const NOTHING = new Uint8Array(0);
 
-export const documentService: ServiceFactory = (worker) => {
+export const documentService: BuiltInServiceFactory = (worker) => {
   const store = worker.openPacks();
   const livePacks = async (index?: number) => decode(await worker.readApplied(NOTHING, index));
   return {

@@ -28,6 +28,7 @@ import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { PacksStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
+import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { exportSnapshot } from '../../../src/ops/operator/archive/export.ts';
 import { withArchive } from '../../../src/ops/operator/archive/open.ts';
@@ -36,7 +37,6 @@ import { takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/s
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
 import { verifyBlobs } from '../../../src/ops/operator/offline/offline-packs.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
-import type { ServiceFactory } from '../../../src/service.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -76,7 +76,7 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   };
   const contacts = { ...rig.contacts, workers: [] };
   let own: PackStore;
-  const owner: ServiceFactory = ({ openPacks }) => {
+  const owner: BuiltInServiceFactory = ({ openPacks }) => {
     own = openPacks();
     return { livePacks: async () => NO_CATALOG, stop: own.close };
   };

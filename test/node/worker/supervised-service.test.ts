@@ -6,10 +6,11 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Troubles } from '../../../src/base/troubles/troubles.ts';
+import type { BuiltInContext, BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
-import { gauge, type ServiceFactory, type WorkerContext } from '../../../src/service.ts';
+import { gauge } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const BYTE = Uint8Array.of(1);
@@ -17,13 +18,13 @@ const throws = (): never => assert.fail('broken');
 const rejects = async (): Promise<never> => throws();
 const hangs = (): Promise<never> => new Promise(() => {});
 
-function supervise(factory: (worker: WorkerContext) => unknown) {
+function supervise(factory: (worker: BuiltInContext) => unknown) {
   const clock = new ManualClock();
   const troubles = new Troubles(silentLogger, clock);
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
-  const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as WorkerContext;
-  const service: SupervisedService = new SupervisedService('own', factory as ServiceFactory, {
+  const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as BuiltInContext;
+  const service: SupervisedService = new SupervisedService('own', factory as BuiltInServiceFactory, {
     clock,
     alarmClock: clock,
     troubles,

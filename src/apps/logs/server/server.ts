@@ -2,7 +2,13 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
-import type { BodyPolicy, Caller, LivePacks, Service, ServiceFactory } from '../../../node/worker/service.ts';
+import type {
+  BodyPolicy,
+  BuiltInService,
+  BuiltInServiceFactory,
+  LivePacks,
+} from '../../../node/worker/built-in-service.ts';
+import type { Caller } from '../../../node/worker/service.ts';
 import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';
@@ -32,9 +38,9 @@ import { WaitingConsumers } from './waiting-consumers.ts';
 
 const SWEEP_MILLIS = 1000;
 
-export const logsService: ServiceFactory = (worker) => new LogServer(logHost(worker));
+export const logsService: BuiltInServiceFactory = (worker) => new LogServer(logHost(worker));
 
-export class LogServer implements Service {
+export class LogServer implements BuiltInService {
   readonly bodies: BodyPolicy;
   readonly #host: LogHost;
   readonly #pages: PageReader;

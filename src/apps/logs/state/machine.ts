@@ -1,6 +1,6 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
-import type { StateMachine } from '../../../node/machine/contract.ts';
+import type { BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
@@ -31,11 +31,11 @@ import { plan } from './tiers/planner.ts';
 
 const MAX_LISTED = 1000;
 
-export default function createNamedLogs(): StateMachine {
+export default function createNamedLogs(): BuiltInStateMachine {
   return namedLogsOf(new LogTable());
 }
 
-export function namedLogsOf(table: LogTable): StateMachine {
+export function namedLogsOf(table: LogTable): BuiltInStateMachine {
   return {
     apply(command, context) {
       const { index, body } = context;

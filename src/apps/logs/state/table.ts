@@ -1,6 +1,7 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
 
 import type { RestoreMark } from '../../../core/types.ts';
+import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -129,7 +130,7 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  /** See `StateMachine.packOpened`. */
+  /** See `BuiltInStateMachine.packOpened`. */
   packOpened(pack: number, { index }: EntryContext): void {
     if (this.ledger.openForBodies(pack, index)) this.#changed ??= new Set();
   }
@@ -182,7 +183,7 @@ export class LogTable {
     this.streams.expire(name, timestampMillis);
   }
 
-  apply(operation: Operation, context: EntryContext): Answer {
+  apply(operation: Operation, context: BuiltInEntryContext): Answer {
     const { index, timestampMillis } = context;
     this.#begin('log' in operation ? operation.log : null, context);
     const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;

@@ -11,7 +11,7 @@ import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { Service, WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext, BuiltInService } from '../../../node/worker/built-in-service.ts';
 import type { RedisHost } from '../host.ts';
 import {
   ACCEPTED_DIFFERENCE,
@@ -31,8 +31,8 @@ const NOT_COMPARED = 'the engines cannot be compared';
 
 const differsAt = (status: WorkerStatus): Index => redisIn(status)?.contents?.difference?.index ?? 0;
 
-export class Comparison implements Service {
-  readonly #worker: WorkerContext;
+export class Comparison implements BuiltInService {
+  readonly #worker: BuiltInContext;
   readonly #host: RedisHost;
   readonly #counts: ComparisonCounts;
   readonly #polls: PeriodicTask;
@@ -45,7 +45,7 @@ export class Comparison implements Service {
   /** The entry that the last snapshot for repairing covers, and when the next may begin. */
   #repaired = { index: 0, nextAt: 0 };
 
-  constructor(worker: WorkerContext, host: RedisHost, counts: ComparisonCounts) {
+  constructor(worker: BuiltInContext, host: RedisHost, counts: ComparisonCounts) {
     this.#worker = worker;
     this.#host = host;
     this.#counts = counts;

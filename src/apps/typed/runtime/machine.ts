@@ -4,7 +4,8 @@
  */
 
 import type { RestoreMark } from '../../../core/types.ts';
-import type { CodeChange, EntryContext, StateMachine } from '../../../node/machine/contract.ts';
+import type { BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
+import type { CodeChange, EntryContext } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
@@ -37,13 +38,13 @@ import { statePage } from './state-pages.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
-export class TypedMachine implements StateMachine {
+export class TypedMachine implements BuiltInStateMachine {
   readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
   readonly #counts: CallCounts;
-  readonly #logs: StateMachine;
+  readonly #logs: BuiltInStateMachine;
   /** Since `report`. No part of the state. */
   #hasApplied = false;
 

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FULL_SHARE } from '../../../core/limits.ts';
+import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Caller, Service, WorkerContext } from '../../../node/worker/service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
@@ -45,7 +46,7 @@ export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readAppl
  * Brings the time into a quiet log when a timer is due. The state machine decides what fires, so a deposed leader, or two
  * entries for one timer, do no harm.
  */
-export function timersService(worker: WorkerContext): Service {
+export function timersService(worker: BuiltInContext): Service {
   let timers: TimersReport | undefined;
   let hasBacklog = false;
   let failure: string | null = null;

@@ -2,7 +2,7 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
-import type { StoredHistory } from '../../../node/worker/service.ts';
+import type { StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
 import { MAX_LATER_PACKS } from '../../../wire/pack.ts';
 import type { Archive } from '../archive.ts';

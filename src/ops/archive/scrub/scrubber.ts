@@ -5,7 +5,7 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
-import type { StoredHistory } from '../../../node/worker/service.ts';
+import type { StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';

@@ -7,7 +7,12 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { keepsStore } from '../../../core/membership.ts';
 import type { ArchiveSetting, Batch } from '../../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
-import type { ColdTier, Service, ServiceFactory, WorkerContext } from '../../../node/worker/service.ts';
+import type {
+  BuiltInContext,
+  BuiltInService,
+  BuiltInServiceFactory,
+  ColdTier,
+} from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
 import { isFault } from '../reading.ts';
 import { isGone } from './attempts.ts';
@@ -25,13 +30,13 @@ const FLUSH_MILLIS = 4000;
 const SUSPECTS = { count: 32, millis: 15_000 };
 
 /** Reads the key once, for all incarnations of a worker. Rejects with BAD_OPTION. */
-export async function archiverWith(options: ArchiveOptions): Promise<ServiceFactory> {
+export async function archiverWith(options: ArchiveOptions): Promise<BuiltInServiceFactory> {
   const own = await readArchiveOptions(options);
   return (worker) => new Archiver(worker, own);
 }
 
-class Archiver implements Service {
-  readonly #worker: WorkerContext;
+class Archiver implements BuiltInService {
+  readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #reach: Reach;
   /** For cold packs and marks. An uploader opens its own, since it ends its requests by closing it. */
@@ -43,7 +48,7 @@ class Archiver implements Service {
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
 
-  constructor(worker: WorkerContext, own: OwnArchive) {
+  constructor(worker: BuiltInContext, own: OwnArchive) {
     this.#worker = worker;
     this.#own = own;
     this.#reach = new Reach(worker, own, (setting) => this.#open(setting));
@@ -93,7 +98,7 @@ class Archiver implements Service {
     else this.#uploader.setting = setting;
   }
 
-  committed(batch: Batch): void {
+  batchCommitted(batch: Batch): void {
     this.#uploader?.committed(batch);
     // A leader may change the configuration only once these are committed, so naming the archive is tried again at once.
     if (batch.kind === 'configuration' || batch.kind === 'noop') systemClock.afterThis(() => this.changed());

@@ -11,7 +11,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
 import { type EntryId, type Index, lastIndex } from '../../../core/types.ts';
-import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
 import {
   keyOf,
@@ -50,7 +50,7 @@ interface Entry extends EntryId {
 }
 
 export class Claim {
-  readonly #worker: WorkerContext;
+  readonly #worker: BuiltInContext;
   readonly #scribes: StoredHistory;
   readonly #archive: Archive;
   readonly #signal: AbortSignal;
@@ -68,7 +68,7 @@ export class Claim {
   #foreign: Name | null = null;
 
   /** Writes to `archive` do not pass `beforeWrite`. It is closed when `signal` is aborted. */
-  constructor(worker: WorkerContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
+  constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
     this.#worker = worker;
     this.#scribes = scribes;
     this.#archive = archive;

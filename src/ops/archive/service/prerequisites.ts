@@ -4,7 +4,7 @@ import { pause } from '../../../base/clock.ts';
 import { allEnded } from '../../../base/concurrency.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
-import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { deadBy, MAX_LATER_PACKS, type PackCatalog } from '../../../wire/pack.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
@@ -16,7 +16,7 @@ const PACKS_AT_ONCE = 3;
 const OPEN_PACK_MILLIS = 250;
 
 export interface PrerequisiteParts {
-  readonly worker: WorkerContext;
+  readonly worker: BuiltInContext;
   readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;

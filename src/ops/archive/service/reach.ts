@@ -9,7 +9,7 @@ import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
 import { markKey, packKey } from '../format/names.ts';
 import { keyState, type OwnArchive } from './open.ts';
@@ -22,7 +22,7 @@ const GRACE_POLLS = 3;
 export class Reach {
   /** Whether this worker's last try as a follower has succeeded. */
   isProven = false;
-  readonly #worker: WorkerContext;
+  readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #open: (setting: ArchiveSetting) => Archive;
   readonly #task: PeriodicTask;
@@ -30,7 +30,7 @@ export class Reach {
   #url: string | undefined;
   #doubtedSince = Infinity;
 
-  constructor(worker: WorkerContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
+  constructor(worker: BuiltInContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
     this.#worker = worker;
     this.#own = own;
     this.#open = open;

@@ -9,7 +9,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { isStable } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
-import type { LivePacks, PackHolder, StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext, LivePacks, PackHolder, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { deadBy } from '../../../wire/pack.ts';
 import type { Archive } from '../archive.ts';
 import { packKey } from '../format/names.ts';
@@ -23,7 +23,7 @@ const PROOFS_AT_ONCE = 2;
 const SAMPLED_PACKS = 16;
 
 export interface TieringParts {
-  readonly worker: WorkerContext;
+  readonly worker: BuiltInContext;
   readonly setting: ArchiveSetting;
   readonly archive: Archive;
   readonly scribes: StoredHistory;

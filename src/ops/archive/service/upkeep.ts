@@ -6,7 +6,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
-import type { LivePacks } from '../../../node/worker/service.ts';
+import type { LivePacks } from '../../../node/worker/built-in-service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { packKey, parseSegmentKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';

@@ -7,7 +7,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { NOTABLE_MILLIS } from '../../../base/troubles/kinds.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
-import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
+import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, Guard } from '../archive.ts';
 import { firstMillisOf } from '../format/contents.ts';
@@ -51,7 +51,7 @@ type Readers = Pick<UpkeepParts, 'mayEvict' | 'suspects'>;
 export class Uploader {
   /** Only its days of retention and its tiering may change. */
   setting: ArchiveSetting;
-  readonly #worker: WorkerContext;
+  readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #stopping = new AbortController();
   readonly #tail = new Tail(systemClock);
@@ -79,7 +79,7 @@ export class Uploader {
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #advanced: () => void = () => {};
 
-  constructor(worker: WorkerContext, setting: ArchiveSetting, own: OwnArchive, readers: Readers) {
+  constructor(worker: BuiltInContext, setting: ArchiveSetting, own: OwnArchive, readers: Readers) {
     this.#readers = readers;
     this.setting = setting;
     this.#worker = worker;

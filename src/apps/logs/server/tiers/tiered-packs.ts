@@ -3,7 +3,7 @@
 import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
 import type { PackRange } from '../../../../core/types.ts';
 import type { PackStore } from '../../../../net/rpc/packs.ts';
-import type { ColdTier } from '../../../../node/worker/service.ts';
+import type { ColdTier } from '../../../../node/worker/built-in-service.ts';
 
 export class TieredPacks implements PackStore {
   readonly write: PackStore['write'];

@@ -62,7 +62,7 @@ export class Ledger {
     return this.index;
   }
 
-  /** See `StateMachine.packOpened`. Returns whether anything has changed. */
+  /** See `BuiltInStateMachine.packOpened`. Returns whether anything has changed. */
   openForBodies(id: number, index: number): boolean {
     if (id === this.#bodyPack) return false;
     [this.#bodyPack, this.#bodyBytes, this.index] = [id, 0, index];
