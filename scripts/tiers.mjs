@@ -76,7 +76,7 @@ const FILES = {
     'ops/operator/archive/readers',
     'ops/operator/archive/restore',
     'ops/operator/committed-commands',
-    'ops/operator/troubles',
+    'ops/operator/alarms',
     'ops/operator/unsafe-recovery',
     'platforms/bundled',
     'platforms/embedded',

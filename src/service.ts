@@ -11,8 +11,8 @@ export type { Caller, Service, ServiceFactory, WorkerContext } from './node/work
 
 // What a service reports of itself
 
-export { FAILING_JOB } from './base/troubles/kinds.ts';
-export type { Severity, Trouble, TroubleKind, TroubleOptions, Troubles } from './base/troubles/troubles.ts';
+export type { Alarm, AlarmKind, AlarmOptions, Alarms, Severity } from './base/alarms/alarms.ts';
+export { FAILING_JOB } from './base/alarms/kinds.ts';
 export {
   counter,
   figuresOf,

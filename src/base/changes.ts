@@ -1,4 +1,4 @@
-/** Tells whoever watches the servers of this thread that their leader, their members, their code or their troubles may have changed. */
+/** Tells whoever watches the servers of this thread that their leader, their members, their code or their alarms may have changed. */
 import { channel } from 'node:diagnostics_channel';
 import { systemClock } from './clock.ts';
 

@@ -115,10 +115,10 @@ export interface MissingEntry extends EntryId {
   readonly knownBy: string;
 }
 
-/** A problem that an operator must look into. A worker raises the same alarm only once. */
-export type Alarm = DiskAlarm | ({ readonly kind: 'lacks-committed' } & MissingEntry);
+/** A problem that an operator must look into. A worker reports the same anomaly only once. */
+export type Anomaly = DiskAnomaly | ({ readonly kind: 'lacks-committed' } & MissingEntry);
 
-interface DiskAlarm {
+interface DiskAnomaly {
   /** `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting it (R26).
    *  `unknown-disk`: a scribe uses another disk than the configuration says, so its answers do not count (R13).
    *  `far-term`: a scribe reports a term that the others are nowhere near, so it is not believed (P26). */
@@ -153,7 +153,7 @@ export interface WorkerEffects {
   readonly refusedReads: readonly number[];
   readonly changes: readonly ChangeAnswer[];
   readonly transfers: readonly TransferAnswer[];
-  readonly alarms: readonly Alarm[];
+  readonly anomalies: readonly Anomaly[];
   /** Set if scribes have dropped entries that this worker needs. It must start again, from a snapshot that covers this
    *  index or a later one. */
   readonly outdatedBy: Index | null;

@@ -5,12 +5,12 @@
 
 import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
+import { periodicJob } from '../base/alarms/periodic-job.ts';
 import { nextChange } from '../base/changes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { PeriodicTask } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
-import { periodicJob } from '../base/troubles/periodic-job.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
@@ -263,7 +263,7 @@ export class Servers {
     void scribe.failed.then(this.#fail);
     this.#joining = this.#join(scribe).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
-    this.#watches.push(periodicJob(scribe.metrics.troubles, 'it cannot compare its peers', CHECK_MILLIS, compare));
+    this.#watches.push(periodicJob(scribe.metrics.alarms, 'it cannot compare its peers', CHECK_MILLIS, compare));
   }
 
   async #join(scribe: ScribeNode): Promise<void> {
@@ -314,7 +314,7 @@ export class Servers {
     this.security = tls;
     void worker.failed.then(this.#fail);
     if (peering.others.length === 0) return;
-    const watch = periodicJob(worker.troubles, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
+    const watch = periodicJob(worker.alarms, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
       const error = await whyLeftBehind(peering, worker, scribes.length);
       if (error !== null) this.#fail(error);
     });

@@ -3,11 +3,11 @@ import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
 import { onAbort } from '../base/abort.ts';
+import { type Alarm, shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
-import { shown, type Trouble } from '../base/troubles/troubles.ts';
 import { checkBody, checkBytes, checkCommand } from '../node/client/commands.ts';
 import {
   type Applied,
@@ -34,8 +34,8 @@ export interface NodeEvents {
   leader: [leader: Leader | null];
   /** `node.members` has changed. */
   members: [members: readonly Member[]];
-  /** The first trouble of a code and severity has begun in this node, or the last one is over. */
-  trouble: [trouble: Trouble & { readonly isOver: boolean }];
+  /** The first alarm of a code and severity has begun in this node, or the last one is over. */
+  alarm: [alarm: Alarm & { readonly isOver: boolean }];
   /** The node cannot go on, and has stopped. Without a listener this ends the process, so that its supervisor starts it again. */
   error: [error: Error];
 }
@@ -117,8 +117,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /** What is wrong in this node now. `scriptorium check` judges the whole cluster. */
-  get troubles(): readonly Trouble[] {
-    return this.#view.troubles;
+  get alarms(): readonly Alarm[] {
+    return this.#view.alarms;
   }
 
   propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
@@ -215,7 +215,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   /**
    * Calls `task` whenever this node becomes the leader, and aborts its signal when it no longer is. If it returns, it is done for
-   * this term. If it throws, that is a trouble, and it is called again after a pause of up to 10 s. Resolves when it has ended for good.
+   * this term. If it throws, that is an alarm, and it is called again after a pause of up to 10 s. Resolves when it has ended for good.
    *
    * A node that is cut off, paused or busy learns late that it was replaced, so the tasks of two nodes can overlap. Where that
    * matters, pass `term` along as a fencing token: whoever has seen a higher one must refuse it.
@@ -304,18 +304,16 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     for (const task of this.#tasks) task.lead(this.#ownTerm);
     if (!isDeepStrictEqual(view.members, before.members)) queueMicrotask(() => this.emit('members', view.members));
     if (!isDeepStrictEqual(view.leader, before.leader)) queueMicrotask(() => this.emit('leader', view.leader));
-    for (const trouble of onlyIn(before, view))
-      queueMicrotask(() => this.emit('trouble', { ...trouble, isOver: true }));
-    for (const trouble of onlyIn(view, before))
-      queueMicrotask(() => this.emit('trouble', { ...trouble, isOver: false }));
+    for (const alarm of onlyIn(before, view)) queueMicrotask(() => this.emit('alarm', { ...alarm, isOver: true }));
+    for (const alarm of onlyIn(view, before)) queueMicrotask(() => this.emit('alarm', { ...alarm, isOver: false }));
   }
 }
 
-/** One trouble of each kind that only the first view has. The texts do not count: their figures change all the time. */
-function onlyIn(one: View, other: View): Iterable<Trouble> {
-  const kindOf = ({ code, severity }: Trouble): string => `${severity} ${code}`;
-  const byKind = new Map(one.troubles.map((trouble) => [kindOf(trouble), trouble]));
-  for (const trouble of other.troubles) byKind.delete(kindOf(trouble));
+/** One alarm of each kind that only the first view has. The texts do not count: their figures change all the time. */
+function onlyIn(one: View, other: View): Iterable<Alarm> {
+  const kindOf = ({ code, severity }: Alarm): string => `${severity} ${code}`;
+  const byKind = new Map(one.alarms.map((alarm) => [kindOf(alarm), alarm]));
+  for (const alarm of other.alarms) byKind.delete(kindOf(alarm));
   return byKind.values();
 }
 

@@ -1,6 +1,7 @@
 /** What the application's thread can ask of the node's, beside commands and queries. Inputs and results are cloned. */
+
+import { FAILING_LEADER_TASK } from '../base/alarms/kinds.ts';
 import type { Logger } from '../base/log.ts';
-import { FAILING_LEADER_TASK } from '../base/troubles/kinds.ts';
 import type { ScribeStatus, WorkerStatus } from '../net/status/status.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
@@ -45,7 +46,7 @@ export const REQUESTS = {
   }),
 
   taskFailed: ({ servers }: RequestContext, cause: string) =>
-    servers.worker?.troubles.report(FAILING_LEADER_TASK, 'a task of whileLeader has failed', {
+    servers.worker?.alarms.raise(FAILING_LEADER_TASK, 'a task of whileLeader has failed', {
       cause,
       forMillis: 30_000,
     }),

@@ -1,7 +1,7 @@
 /** The thread in which an embedded node runs its scribe and its worker, so that a busy application delays neither. */
 import { setEnvironmentData, workerData } from 'node:worker_threads';
+import { shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
-import { shown } from '../base/troubles/troubles.ts';
 import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
 import { Callee } from './callee.ts';
 import { packError } from './channel/errors.ts';

@@ -41,7 +41,7 @@ function viewOf(servers: Servers, before: View): View {
   return {
     leader: leader && { address: hostAndPort(leader.address), term: leader.term, isSelf: leads },
     members: configuration === undefined ? before.members : membersIn(configuration),
-    troubles: [...new Set([...(worker?.troubles ?? []), ...(scribe?.troubles ?? [])])],
+    alarms: [...new Set([...(worker?.alarms ?? []), ...(scribe?.alarms ?? [])])],
   };
 }
 

@@ -3,10 +3,10 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
+import type { Alarms } from '../base/alarms/alarms.ts';
+import { FULL_PORT, RECURRING_MILLIS } from '../base/alarms/kinds.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
-import { FULL_PORT, RECURRING_MILLIS } from '../base/troubles/kinds.ts';
-import type { Troubles } from '../base/troubles/troubles.ts';
 import { addressOf } from './address.ts';
 import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { isNativeHello, isTls, peek } from './first-bytes.ts';
@@ -75,10 +75,10 @@ export interface PortOptions {
   /** @defaultValue none: nothing is logged */
   readonly log?: Logger;
   /**
-   * Is told when there is no place for a connection. With `worker.troubles`, `check` then shows `full-port`.
+   * Is told when there is no place for a connection. With `worker.alarms`, `check` then shows `full-port`.
    * @defaultValue none
    */
-  readonly troubles?: Pick<Troubles, 'report'> | undefined;
+  readonly alarms?: Pick<Alarms, 'raise'> | undefined;
 }
 
 /** A listening port, as `openPort` returns it. */
@@ -163,9 +163,9 @@ async function acceptAt(
   };
 }
 
-function reportFull({ capacity, troubles }: PortOptions, { localPort }: Socket): void {
+function reportFull({ capacity, alarms }: PortOptions, { localPort }: Socket): void {
   const what = `all ${capacity} places of its port ${localPort} are taken`;
-  troubles?.report(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
+  alarms?.raise(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
 }
 
 class SecurePort {

@@ -65,7 +65,7 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
   for (const fault of [/^$/, /not emptied/, /no report/, /could not be cloned/]) {
     const owed = await buy(worker);
     assert.equal(text(await worker.read(NOTHING, LONG)), `cached ${owed}`);
-    assert.match(worker.status().troubles?.[0]?.detail ?? '', fault);
+    assert.match(worker.status().alarms?.[0]?.detail ?? '', fault);
   }
   const { findings } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
   assert.equal(findings.find(({ code }) => code === 'failed-service')?.what, 'the service cache fails');
@@ -176,7 +176,7 @@ describe('the packed package', () => {
     for (const [name, afterMillis] of Object.entries({ never: 1e9, now: 0, soon: 100 }))
       await first.client.propose(Buffer.from(JSON.stringify({ text: name, afterMillis })), LONG);
     await until('the refusal to show', async () =>
-      (await first.client.status()).troubles?.find(({ detail }) => detail?.endsWith('503')),
+      (await first.client.status()).alarms?.find(({ detail }) => detail?.endsWith('503')),
     );
     first.child.kill('SIGKILL');
     await once(first.child, 'close');

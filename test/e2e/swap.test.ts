@@ -181,7 +181,7 @@ test('under load, a migration that throws leaves the old version serving, a soun
   const { security } = await openSecurity(undefined);
   const http = await startStreamsServer({
     service: workers[0]!,
-    troubles: workers[0]!.troubles,
+    alarms: workers[0]!.alarms,
     host: '127.0.0.1',
     port: 0,
     security,

@@ -102,8 +102,8 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
     const [follower] = cluster.workers.filter(({ id }) => id !== leader.id);
     const found = await until('the follower to stop', async () => {
       const status = await cluster.workerStatus(follower!.id);
-      // It restarts on the way, and has no port for a moment. The trouble comes after that.
-      if (!status?.troubles?.some(({ code }) => code === 'diverged-replay')) return undefined;
+      // It restarts on the way, and has no port for a moment. The alarm comes after that.
+      if (!status?.alarms?.some(({ code }) => code === 'diverged-replay')) return undefined;
       return /^HALTED: entries \d+ to (\d+) /.exec(status.notReady ?? '')?.[1];
     });
     assert.ok(Number(found) > index);

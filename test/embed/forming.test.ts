@@ -141,7 +141,7 @@ test('a node with only a directory grows to three, with a secret and new code at
   const stray = await start(forgetful);
   await stray.started;
   await start({ ...of(1), machine: machineOf(2) });
-  await until('it is told', () => stray.scribe!.summary.troubles.find(({ code }) => code === 'second-cluster'));
+  await until('it is told', () => stray.scribe!.summary.alarms.find(({ code }) => code === 'second-cluster'));
   await stray.stop();
   await assert.rejects(start({ ...forgetful, secret: undefined }), { code: 'BAD_OPTION', message: /has had one/ });
   rmSync(bare.directory, { recursive: true });

@@ -28,7 +28,7 @@ const UNORDERED = new Set([
   '_members',
   '_fenced',
   '_asked',
-  '_alarmed',
+  '_reportedAnomalies',
   'linked',
   'gone',
   'floors',
@@ -40,7 +40,7 @@ const UNORDERED = new Set([
 ]);
 /** Empty between steps, the same in all states, or a mere cache. */
 const LEFT_OUT = new Set(
-  'options _options random encodeNoop encodeConfiguration now _now changed _sends _persists _commits _truncatedFrom _readable _refusedReads _changes _alarms _disbelieved _shared _keys _fsyncMicros silentMillis fsyncMicros _timestampMillis'.split(
+  'options _options random encodeNoop encodeConfiguration now _now changed _sends _persists _commits _truncatedFrom _readable _refusedReads _changes _anomalies _disbelieved _shared _keys _fsyncMicros silentMillis fsyncMicros _timestampMillis'.split(
     ' ',
   ),
 );

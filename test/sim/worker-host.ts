@@ -5,7 +5,7 @@
 
 import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
-import type { Alarm, ChangeAnswer, TransferAnswer, WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
+import type { Anomaly, ChangeAnswer, TransferAnswer, WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Batch, LoggedConfiguration } from '../../src/core/types.ts';
@@ -130,7 +130,7 @@ export class WorkerHost extends Host {
   readonly incarnation: string;
   readonly thread: SimulatedThread;
   /** What the machine raised in this process's life. */
-  readonly alarms: Alarm[] = [];
+  readonly anomalies: Anomaly[] = [];
   /** How the transfers it was asked for ended. */
   readonly transfers: TransferAnswer[] = [];
   readonly #driver: WorkerDriver;
@@ -345,8 +345,8 @@ export class WorkerHost extends Host {
     return { batch, commands };
   }
 
-  #note({ truncatedFrom, alarms, transfers, changes }: WorkerEffects, tail: number): void {
-    this.alarms.push(...alarms);
+  #note({ truncatedFrom, anomalies, transfers, changes }: WorkerEffects, tail: number): void {
+    this.anomalies.push(...anomalies);
     this.transfers.push(...transfers);
     for (const answer of changes) {
       this.#changes.get(answer.request)?.(answer);

@@ -1,4 +1,4 @@
-/** A server reports what goes wrong to its `Troubles`, which logs it. A warning that it only logs is seen by nobody in time. */
+/** A server reports what goes wrong to its `Alarms`, which logs it. A warning that it only logs is seen by nobody in time. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,15 +44,15 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
 
 const textOf = (...path: readonly string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 
-test('each warning that is logged past the list of troubles has a finding, or a reason to have none', () => {
+test('each warning that is logged past the list of alarms has a finding, or a reason to have none', () => {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.ts'),
   );
   const unexplained = files.filter(
     (file) => textOf('src', file).match(/\blog(?:ger)?\??\.(?:warn|error)\(/g)?.length !== LOGGED[file]?.length,
   );
-  assert.equal(unexplained.join(' '), '', `report a trouble in ${unexplained.join(', ')}, or correct LOGGED`);
-  const findings = textOf('docs/reference/check.md');
+  assert.equal(unexplained.join(' '), '', `report an alarm in ${unexplained.join(', ')}, or correct LOGGED`);
+  const findings = textOf('docs/reference/alarms.md');
   for (const code of Object.values(LOGGED).flat())
     assert.ok(code.includes(' ') || findings.includes(`- \`${code}\`:`), code);
 });

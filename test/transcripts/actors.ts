@@ -3,7 +3,7 @@
  * a machine wants and say it in one line each; when anything happens is for the stage to say, never for them.
  */
 import type {
-  Alarm,
+  Anomaly,
   Peer,
   ReadLog,
   ScribeEffects,
@@ -195,7 +195,7 @@ export class WorkerActor {
   #carryOut(effects: WorkerEffects): void {
     const tell = (text: string): void => this.#stage.tell(this.name, text);
     if (effects.truncatedFrom !== null) tell(`drops its log from ${effects.truncatedFrom} on`);
-    for (const alarm of effects.alarms) tell(`alarm: ${describeAlarm(alarm)}`);
+    for (const anomaly of effects.anomalies) tell(`anomaly: ${describeAnomaly(anomaly)}`);
     this.#stage.post(this, effects.sends);
     const last = effects.commits.at(-1);
     if (last !== undefined) {
@@ -216,9 +216,9 @@ export class WorkerActor {
   }
 }
 
-const describeAlarm = (alarm: Alarm): string =>
-  alarm.kind === 'lacks-committed'
-    ? `${alarm.kind} ${describeId(alarm)}, as ${alarm.knownBy} knows`
-    : `${alarm.kind} ${alarm.scribeId} (${alarm.storageUuid})`;
+const describeAnomaly = (anomaly: Anomaly): string =>
+  anomaly.kind === 'lacks-committed'
+    ? `${anomaly.kind} ${describeId(anomaly)}, as ${anomaly.knownBy} knows`
+    : `${anomaly.kind} ${anomaly.scribeId} (${anomaly.storageUuid})`;
 
 export type Actor = ScribeActor | WorkerActor;

@@ -5,10 +5,10 @@
  */
 
 import type { Socket } from 'node:net';
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import type { ErrorCode } from '../../base/errors.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import { addressOf } from '../../net/address.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
 import { allClosed, endGently } from '../../net/lingering-close.ts';
@@ -44,7 +44,7 @@ export interface RespServerOptions {
   /** Maximum number of clients; default 1000; fewer if the process may open only few files. */
   readonly maxConnections?: number;
   /** Its state machine must be the key-value store. */
-  readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { readonly troubles?: Troubles; status(): WorkerStatus };
+  readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { readonly alarms?: Alarms; status(): WorkerStatus };
 }
 
 export interface RespServer {
@@ -65,7 +65,7 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
     port: options.port,
     security,
     capacity: descriptorBudget('protocol', maxConnections),
-    troubles: worker.troubles,
+    alarms: worker.alarms,
     hasLoginTimeout: security.credentials !== null,
     connected(socket, name) {
       const admit = (): void => port.admit(socket);

@@ -1,11 +1,11 @@
 /** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
 
 import type { Socket } from 'node:net';
+import type { Alarms } from '../../base/alarms/alarms.ts';
+import { UNUSABLE_FILE } from '../../base/alarms/kinds.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
-import { UNUSABLE_FILE } from '../../base/troubles/kinds.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../../net/address.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
 import { allClosed, endGently } from '../../net/lingering-close.ts';
@@ -73,7 +73,7 @@ export class RedisEngine implements BuiltInEngine {
   #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
   #host: RedisHost | null = null;
   /** The ports are opened before there is a worker. */
-  #troubles: Troubles | null = null;
+  #alarms: Alarms | null = null;
   #refused: readonly string[] = [];
   #unfollow: () => void = () => {};
 
@@ -121,7 +121,7 @@ export class RedisEngine implements BuiltInEngine {
   }
 
   async start(worker: EngineContext): Promise<RedisHost> {
-    this.#troubles = worker.troubles;
+    this.#alarms = worker.alarms;
     const { config, timeoutMillis, log } = this.#options;
     const server = await startServer(this.#options.server, config, log);
     let control: Control | null = null;
@@ -202,7 +202,7 @@ export class RedisEngine implements BuiltInEngine {
       security,
       capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
       hasLoginTimeout,
-      troubles: { report: (...trouble) => this.#troubles?.report(...trouble) },
+      alarms: { raise: (...alarm) => this.#alarms?.raise(...alarm) },
       isOpen: users !== undefined, // whoever has no certificate needs a password
       connected: (socket, name) => {
         this.#sockets.add(socket);
@@ -254,11 +254,11 @@ export class RedisEngine implements BuiltInEngine {
     const { users: path, log } = this.#options;
     try {
       if (this.#host !== null) await this.#users.readAgain(this.#host.control);
-      this.#troubles?.clear(UNUSABLE_FILE, 'users');
+      this.#alarms?.clear(UNUSABLE_FILE, 'users');
       log.info({ path }, 'the users of the Redis port were read again');
     } catch (error) {
       if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
-      this.#troubles?.report(UNUSABLE_FILE, 'changed users are not used', { key: 'users', cause: error });
+      this.#alarms?.raise(UNUSABLE_FILE, 'changed users are not used', { key: 'users', cause: error });
     }
   }
 }

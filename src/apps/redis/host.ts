@@ -4,9 +4,9 @@
  * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
  */
 
+import { FAILING_JOB } from '../../base/alarms/kinds.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { FAILING_JOB } from '../../base/troubles/kinds.ts';
 import type { Index, SnapshotBase } from '../../core/types.ts';
 import type { EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from '../../node/worker/engine.ts';
 import { selectionsIn } from '../resp/reply-parser.ts';
@@ -321,13 +321,13 @@ export class RedisHost implements EngineServer {
   }
 
   async #verify(check: Check): Promise<void> {
-    const [{ troubles }, key] = [this.#options.worker, "the Redis server cannot be compared with the leader's"];
+    const [{ alarms }, key] = [this.#options.worker, "the Redis server cannot be compared with the leader's"];
     try {
       const what = await verify(this.control, check);
       if (what !== null) this.#differs(what);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      troubles.report(FAILING_JOB, key, { key, cause: error, forMillis: SHOWN_MILLIS });
+      alarms.raise(FAILING_JOB, key, { key, cause: error, forMillis: SHOWN_MILLIS });
     }
   }
 

@@ -1,6 +1,6 @@
 /** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
 
-import type { TroubleKind } from '../../base/troubles/troubles.ts';
+import type { AlarmKind } from '../../base/alarms/alarms.ts';
 import { counter, type ServiceFinding, type ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 
@@ -47,7 +47,7 @@ export const differenceFinding = (workerId: string, { difference }: Contents): S
 /** For how long `check` shows a comparison that has failed or has found a difference: long enough for an alert. */
 export const SHOWN_MILLIS = 3_600_000;
 
-export const ACCEPTED_DIFFERENCE: TroubleKind = {
+export const ACCEPTED_DIFFERENCE: AlarmKind = {
   code: 'accepted-difference',
   severity: 'warning',
   costs: 'some keys may not be as clients were told',

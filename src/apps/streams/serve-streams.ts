@@ -53,7 +53,7 @@ export async function serveStreams(worker: WorkerNode, options: ServeStreamsOpti
     ...options,
     security: worker.security,
     service: worker,
-    troubles: worker.troubles,
+    alarms: worker.alarms,
     log: silentLogger,
   });
 }

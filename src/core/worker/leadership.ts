@@ -179,7 +179,7 @@ export class Leadership {
     const peer = this.#state.peers.get(from);
     if (peer?.role !== 'scribe' || !this.#disks.wentBack(from, reply)) return;
     this.#followers.fence(from);
-    this.#state.alarm({ kind: 'disk-went-back', scribeId: peer.scribeId, storageUuid: peer.storageUuid });
+    this.#state.reportAnomaly({ kind: 'disk-went-back', scribeId: peer.scribeId, storageUuid: peer.storageUuid });
   }
 
   /** Returns false if no commit quorum has answered within an election timeout: leadership must end (R8). */
@@ -248,13 +248,13 @@ export class Leadership {
     this.#replicate();
   }
 
-  /** Raise an alarm if a scribe of the configuration connects with another disk. Its answers do not count (R13). */
+  /** Report an anomaly if a scribe of the configuration connects with another disk. Its answers do not count (R13). */
   #identify(peer: Peer): void {
     if (peer.role !== 'scribe') return;
     const { scribeId, storageUuid } = peer;
     const { configuration } = this.#state.configuration;
     if (isMember(configuration, storageUuid) || !configuration.scribes.some((it) => it.scribeId === scribeId)) return;
-    this.#state.alarm({ kind: 'unknown-disk', scribeId, storageUuid });
+    this.#state.reportAnomaly({ kind: 'unknown-disk', scribeId, storageUuid });
   }
 
   #replicate(): void {

@@ -79,7 +79,7 @@ export class Resumption {
     if (acknowledged !== undefined && isMissing(reply, acknowledged, this.term)) {
       this.#isPast = true; // a scribe lost data and may have forgotten a newer leader: lead only if elected again (R26)
       const { scribeId, storageUuid } = peer;
-      this.#state.alarm({ kind: 'disk-went-back', scribeId, storageUuid });
+      this.#state.reportAnomaly({ kind: 'disk-went-back', scribeId, storageUuid });
     }
     if (storage !== 'not-member') this.#answeredAt.set(from, now);
     const answers = (uuid: StorageUuid): boolean =>

@@ -1,7 +1,7 @@
 /** State that a worker keeps in every role, and effects of its current step. Code for one role belongs elsewhere. */
 import { assert } from '../assert.ts';
 import type {
-  Alarm,
+  Anomaly,
   ChangeAnswer,
   MissingEntry,
   Peer,
@@ -79,8 +79,8 @@ export class WorkerState {
   readonly #refusedReads: number[] = [];
   readonly #changes: ChangeAnswer[] = [];
   readonly #transfers: TransferAnswer[] = [];
-  readonly #alarms: Alarm[] = [];
-  readonly #alarmed = new Set<string>();
+  readonly #anomalies: Anomaly[] = [];
+  readonly #reportedAnomalies = new Set<string>();
   #outdatedBy: Index | null = null;
 
   constructor(start: WorkerStart) {
@@ -122,7 +122,7 @@ export class WorkerState {
     if (this.#missingEntry === missingEntry) return;
     this.#missingEntry = missingEntry;
     this.changed = true;
-    if (missingEntry !== null) this.alarm({ kind: 'lacks-committed', ...missingEntry });
+    if (missingEntry !== null) this.reportAnomaly({ kind: 'lacks-committed', ...missingEntry });
   }
 
   /** Record that the scribes' most complete log lacks an entry that this worker knows to be committed (R31). */
@@ -274,14 +274,14 @@ export class WorkerState {
     const peer = this.peers.get(from);
     if (peer?.role !== 'scribe') return;
     const { scribeId, storageUuid } = peer;
-    this.alarm({ kind: 'far-term', scribeId, storageUuid });
+    this.reportAnomaly({ kind: 'far-term', scribeId, storageUuid });
   }
 
-  alarm(alarm: Alarm): void {
-    const name = JSON.stringify(alarm);
-    if (this.#alarmed.has(name)) return;
-    this.#alarmed.add(name);
-    this.#alarms.push(alarm);
+  reportAnomaly(anomaly: Anomaly): void {
+    const name = JSON.stringify(anomaly);
+    if (this.#reportedAnomalies.has(name)) return;
+    this.#reportedAnomalies.add(name);
+    this.#anomalies.push(anomaly);
   }
 
   answerChange(answer: ChangeAnswer): void {
@@ -301,7 +301,7 @@ export class WorkerState {
       refusedReads: take(this.#refusedReads),
       changes: take(this.#changes),
       transfers: take(this.#transfers),
-      alarms: take(this.#alarms),
+      anomalies: take(this.#anomalies),
       outdatedBy: this.#outdatedBy,
       changed: this.changed,
     };

@@ -1,5 +1,5 @@
 /** What an embedded node tells its application unasked. */
-import type { Trouble } from '../../base/troubles/troubles.ts';
+import type { Alarm } from '../../base/alarms/alarms.ts';
 
 /** The leader, as far as a node knows. */
 export interface Leader {
@@ -22,7 +22,7 @@ export interface Member {
 export interface View {
   readonly leader: Leader | null;
   readonly members: readonly Member[];
-  readonly troubles: readonly Trouble[];
+  readonly alarms: readonly Alarm[];
 }
 
-export const EMPTY_VIEW: View = { leader: null, members: [], troubles: [] };
+export const EMPTY_VIEW: View = { leader: null, members: [], alarms: [] };

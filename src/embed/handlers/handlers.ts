@@ -2,8 +2,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FAILED_REQUEST, SHOWN_MILLIS } from '../../apps/streams/http/calls.ts';
 import { ROOT } from '../../apps/streams/paths.ts';
+import { type Alarms, shown } from '../../base/alarms/alarms.ts';
 import { checkArgument, rules } from '../../base/options.ts';
-import { shown, type Troubles } from '../../base/troubles/troubles.ts';
 import type { CallOptions, LogService } from '../../node/client/log-service.ts';
 import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
 import { fromFetch, fromNode, type Incoming } from './incoming.ts';
@@ -107,14 +107,14 @@ export class Handlers {
     const { MountedStreams } = await import('./streams.ts');
     if (this.#streams !== null) return this.#streams;
     const hasLogs = (signal: AbortSignal) => this.#thread.request('hasLogs', null, { signal });
-    this.#streams = new MountedStreams({ service: this.#service, report: this.#report, hasLogs });
+    this.#streams = new MountedStreams({ service: this.#service, raise: this.#raiseAlarm, hasLogs });
     if (this.#isStopping) await this.#streams.close();
     return this.#streams;
   }
 
-  readonly #report: Troubles['report'] = (kind, what, options = {}) => {
+  readonly #raiseAlarm: Alarms['raise'] = (kind, what, options = {}) => {
     const cause = options.cause === undefined ? undefined : shown(options.cause);
-    this.#thread.request('reportTrouble', [kind, what, { ...options, cause }]).catch(() => {}); // the node has stopped
+    this.#thread.request('raiseAlarm', [kind, what, { ...options, cause }]).catch(() => {}); // the node has stopped
   };
 
   /** `owns` and `serve` get the path without the prefix. */
@@ -128,7 +128,7 @@ export class Handlers {
       if (!incoming.head.path.startsWith(prefix) || !owns(path)) next();
       else
         serve(incoming, path).catch((cause: unknown) => {
-          this.#report(FAILED_REQUEST, 'an HTTP request could not be checked', {
+          this.#raiseAlarm(FAILED_REQUEST, 'an HTTP request could not be checked', {
             key: 'check',
             cause,
             forMillis: SHOWN_MILLIS,

@@ -1,5 +1,5 @@
 /** The part of the handlers that runs in the node's thread. */
-import type { TroubleKind, TroubleOptions } from '../../base/troubles/troubles.ts';
+import type { AlarmKind, AlarmOptions } from '../../base/alarms/alarms.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import { withLabels } from '../../ops/admin/exposition.ts';
@@ -50,8 +50,8 @@ export const HANDLER_REQUESTS = {
   hasLogs: ({ withWorker }: Context, _: null) =>
     withWorker(async ({ requiredServices }) => requiredServices.includes('logs')),
 
-  reportTrouble({ servers }: Context, trouble: [TroubleKind, string, TroubleOptions]): void {
-    (servers.worker ?? servers.scribe?.metrics)?.troubles.report(...trouble);
+  raiseAlarm({ servers }: Context, alarm: [AlarmKind, string, AlarmOptions]): void {
+    (servers.worker ?? servers.scribe?.metrics)?.alarms.raise(...alarm);
   },
 };
 

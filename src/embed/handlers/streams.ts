@@ -10,8 +10,8 @@ import { HTTP_LIMITS } from '../../apps/streams/http/limits.ts';
 import type { RequestHead, Responder } from '../../apps/streams/http/listener.ts';
 import { nameIn, ROOT } from '../../apps/streams/paths.ts';
 import { StreamsHandler } from '../../apps/streams/server.ts';
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import type { Incoming } from './incoming.ts';
@@ -32,7 +32,7 @@ const NO_LOGS = new Refusal(
   'not executed: streams need the role worker, and a state machine with named logs (scriptorium/logs, or a typed one)',
 );
 
-export interface StreamsHost extends Pick<Troubles, 'report'> {
+export interface StreamsHost extends Pick<Alarms, 'raise'> {
   readonly service: LogService;
   /** Whether the state machine has named logs. Waits for the worker, like any call. */
   hasLogs(signal: AbortSignal): Promise<boolean>;

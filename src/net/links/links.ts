@@ -1,17 +1,11 @@
 /** All links of one node, at most one to each peer. Malformed input closes a link. `send` may lose a message (R15). */
 
 import type { NativeLink } from '../../base/addon/addon.ts';
+import { Alarms } from '../../base/alarms/alarms.ts';
+import { DUPLICATE_SERVER, FAULTY_PEER, FULL_PORT, RECURRING_MILLIS, SECOND_CLUSTER } from '../../base/alarms/kinds.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import {
-  DUPLICATE_SERVER,
-  FAULTY_PEER,
-  FULL_PORT,
-  RECURRING_MILLIS,
-  SECOND_CLUSTER,
-} from '../../base/troubles/kinds.ts';
-import { Troubles } from '../../base/troubles/troubles.ts';
 import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
@@ -68,7 +62,7 @@ export interface LinksOptions {
   readonly identity: LinkIdentity & { readonly role: PeerRole };
   readonly log: Logger;
   /** Default: they are only logged. */
-  readonly troubles?: Troubles;
+  readonly alarms?: Alarms;
   readonly clock: Clock;
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
@@ -153,7 +147,7 @@ export const isRefusedCertificate = (failure: string | null | undefined): boolea
 
 export class Links {
   readonly #options: LinksOptions;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   #identity: LinksOptions['identity'];
   readonly #peers = new Map<PeerKey, PeerLink>();
   readonly #wanted = new Map<string, Dialer>();
@@ -176,7 +170,7 @@ export class Links {
 
   constructor(options: LinksOptions) {
     this.#options = options;
-    this.#troubles = options.troubles ?? new Troubles(options.log, options.clock);
+    this.#alarms = options.alarms ?? new Alarms(options.log, options.clock);
     this.#identity = options.identity;
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
     const servers = options.transport.sharesPort === true ? 2 : 1;
@@ -478,11 +472,11 @@ export class Links {
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
     const what = `it is a cluster of one, but servers of the cluster ${callers} call its address`;
-    this.#troubles.report(SECOND_CLUSTER, what, { forMillis: DUPLICATE_MILLIS });
+    this.#alarms.raise(SECOND_CLUSTER, what, { forMillis: DUPLICATE_MILLIS });
   }
 
   #reportFull(cause?: ScriptoriumError): void {
-    this.#troubles.report(FULL_PORT, 'its port has no place for further links', { cause, forMillis: RECURRING_MILLIS });
+    this.#alarms.raise(FULL_PORT, 'its port has no place for further links', { cause, forMillis: RECURRING_MILLIS });
   }
 
   #admitPeer(
@@ -508,7 +502,7 @@ export class Links {
         if (this.#rateLimitedLog.shouldReport(`${from.key} ${code}: ${message}`))
           log.warn({ peer: from.key, remote: link.remote, code, reason: message }, 'protocol violation');
         if (!from.isReader)
-          this.#troubles.report(FAULTY_PEER, `${other.role} ${other.id} has broken the protocol`, {
+          this.#alarms.raise(FAULTY_PEER, `${other.role} ${other.id} has broken the protocol`, {
             key: other.id,
             cause: message,
             forMillis: RECURRING_MILLIS,
@@ -543,7 +537,7 @@ export class Links {
     if (nonVoter.peer.role !== 'scribe' || nonVoter.listensAt === older.listensAt || !older.isAlive) return false;
     const { scribeId, storageUuid } = nonVoter.peer;
     const what = `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, and at ${nonVoter.listensAt}, which is not served`;
-    this.#troubles.report(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
+    this.#alarms.raise(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
     return true;
   }
 
@@ -554,7 +548,7 @@ export class Links {
     if (duplicate === null) return;
     const { workerId, address } = nonVoter.identity;
     const what = `two workers run under one id: ${workerId} at ${duplicate.address} and at ${address}`;
-    this.#troubles.report(DUPLICATE_SERVER, what, { key: workerId, forMillis: DUPLICATE_MILLIS });
+    this.#alarms.raise(DUPLICATE_SERVER, what, { key: workerId, forMillis: DUPLICATE_MILLIS });
   }
 
   /**

@@ -3,6 +3,7 @@
  * and `/metrics` show it without having its code.
  */
 
+import type { Alarm, Severity } from '../../base/alarms/alarms.ts';
 import {
   checkArgument,
   matching,
@@ -16,16 +17,15 @@ import {
   required,
   rule,
 } from '../../base/options.ts';
-import type { Severity, Trouble } from '../../base/troubles/troubles.ts';
 
 /** The severity of the worst finding, or `good` without any. */
 export type Health = 'good' | Severity;
 
 /**
- * A trouble that a service reads off its state, such as a backlog. What it learns from a failure, it tells `worker.troubles`.
+ * An alarm that a service reads off its state, such as a backlog. What it learns from a failure, it tells `worker.alarms`.
  * While a worker has `different-states`, the leader does not ask it for snapshots.
  */
-export interface ServiceFinding extends Omit<Trouble, 'what'> {
+export interface ServiceFinding extends Omit<Alarm, 'what'> {
   /** What is wrong, and how much. Null if it is not the case now: the metric then counts 0 for this code. */
   readonly what: string | null;
 }
@@ -212,8 +212,8 @@ export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [st
 export const possibleFindings = (worker: ServicesStatus): readonly ServiceFinding[] =>
   servicesOf(worker).flatMap(([, { findings }]) => findings ?? []);
 
-/** The troubles in the status of a peer. Without a list, they are what its services have found. */
-export const troublesOf = (server: ServicesStatus & { readonly troubles?: unknown }): readonly Trouble[] =>
-  (Array.isArray(server.troubles) ? server.troubles : possibleFindings(server)).filter(
-    (one): one is Trouble => fits(one, FINDING) && one.what !== null,
+/** The alarms in the status of a peer. Without a list, they are what its services have found. */
+export const alarmsOf = (server: ServicesStatus & { readonly alarms?: unknown }): readonly Alarm[] =>
+  (Array.isArray(server.alarms) ? server.alarms : possibleFindings(server)).filter(
+    (one): one is Alarm => fits(one, FINDING) && one.what !== null,
   );

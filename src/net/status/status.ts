@@ -1,6 +1,6 @@
 /** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
 
-import type { Trouble } from '../../base/troubles/troubles.ts';
+import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
@@ -33,7 +33,7 @@ export interface ObjectsStatus {
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** The `detail` of the trouble `failing-repair`, for earlier versions; null without one. */
+  /** The `detail` of the alarm `failing-repair`, for earlier versions; null without one. */
   readonly lastError: string | null;
 }
 
@@ -55,7 +55,7 @@ export interface PacksStatus {
   readonly repaired: number;
   /** True if the last pack was refused for lack of space, and none was deleted since. */
   readonly isFull: boolean;
-  /** The `detail` of the trouble `failing-repair`, for earlier versions; null without one. */
+  /** The `detail` of the alarm `failing-repair`, for earlier versions; null without one. */
   readonly lastError: string | null;
 }
 
@@ -141,7 +141,7 @@ export interface ScribeStatus extends SettingsStatus {
   /** Its bodies of commands, and older records of named logs. */
   readonly packs: PacksStatus;
   /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
-  readonly troubles?: readonly Trouble[];
+  readonly alarms?: readonly Alarm[];
   /** Its connections. */
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
@@ -223,7 +223,7 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How its snapshots fare. */
   readonly snapshots: SnapshotsStatus;
   /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
-  readonly troubles?: readonly Trouble[];
+  readonly alarms?: readonly Alarm[];
   /** Whether it leads. */
   readonly role: Role;
   /** The highest term that it knows. */

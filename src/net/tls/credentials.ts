@@ -10,13 +10,13 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import { type Alarm, Alarms } from '../../base/alarms/alarms.ts';
+import { UNUSABLE_FILE } from '../../base/alarms/kinds.ts';
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
 import { random } from '../../base/random.ts';
-import { UNUSABLE_FILE } from '../../base/troubles/kinds.ts';
-import { type Trouble, Troubles } from '../../base/troubles/troubles.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
@@ -161,7 +161,7 @@ export class Credentials {
   readonly directory: string;
   readonly #log: Logger;
   /** Their own list, since several servers of a process may share them. */
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   #material: Material;
   readonly #stop: () => void;
   readonly #guarded = new Map<Identified, Guarded>();
@@ -171,7 +171,7 @@ export class Credentials {
   private constructor(directory: string, log: Logger, material: Material, seen: string | null) {
     this.directory = directory;
     this.#log = log;
-    this.#troubles = new Troubles(log);
+    this.#alarms = new Alarms(log);
     this.#material = material;
     this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
@@ -199,8 +199,8 @@ export class Credentials {
   }
 
   /** What is wrong with the files. The status of a server includes it. */
-  get troubles(): readonly Trouble[] {
-    return this.#troubles.list();
+  get alarms(): readonly Alarm[] {
+    return this.#alarms.list();
   }
 
   /** Whom the certificate names. */
@@ -347,14 +347,14 @@ export class Credentials {
       this.#material = material;
     } catch (error) {
       // The files may be half replaced. The former ones are used until the new ones fit together.
-      this.#troubles.report(UNUSABLE_FILE, 'changed certificates are not used', { cause: error });
+      this.#alarms.raise(UNUSABLE_FILE, 'changed certificates are not used', { cause: error });
       throw error;
     }
     this.#changed();
   }
 
   #changed(): void {
-    this.#troubles.clear(UNUSABLE_FILE);
+    this.#alarms.clear(UNUSABLE_FILE);
     this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
     let turn = 0;
     for (const [socket, guarded] of this.#guarded) {

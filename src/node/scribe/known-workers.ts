@@ -5,21 +5,21 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { FAILING_JOB } from '../../base/troubles/kinds.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
+import type { Alarms } from '../../base/alarms/alarms.ts';
+import { FAILING_JOB } from '../../base/alarms/kinds.ts';
 import { SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 
 export const MAX_KNOWN_WORKERS = 16;
 
 export class KnownWorkers {
   readonly #file: string;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   #addresses: readonly string[];
   #isWriting = false;
   #hasFailed = false;
 
-  constructor(directory: string, troubles: Troubles) {
-    this.#troubles = troubles;
+  constructor(directory: string, alarms: Alarms) {
+    this.#alarms = alarms;
     this.#file = join(directory, 'workers');
     this.#addresses = read(this.#file);
   }
@@ -36,7 +36,7 @@ export class KnownWorkers {
     this.#addresses = addresses;
     this.#isWriting = true;
     const write = () => writeFile(this.#file, `${addresses.join('\n')}\n`);
-    this.#hasFailed = await this.#troubles.attempt(FAILING_JOB, 'it cannot note where the workers are', write).then(
+    this.#hasFailed = await this.#alarms.attempt(FAILING_JOB, 'it cannot note where the workers are', write).then(
       () => false,
       () => true,
     );

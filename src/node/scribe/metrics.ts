@@ -1,10 +1,10 @@
 /** What a scribe measures and remembers, for `/metrics`, `status` and the dashboard. */
 
+import { Alarms } from '../../base/alarms/alarms.ts';
+import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/alarms/kinds.ts';
 import type { Clock } from '../../base/clock.ts';
 import { Durations } from '../../base/durations.ts';
 import type { Logger } from '../../base/log.ts';
-import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/troubles/kinds.ts';
-import { Troubles } from '../../base/troubles/troubles.ts';
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
 import { History } from '../../net/status/event-history.ts';
@@ -15,7 +15,7 @@ const POLL_MILLIS = 5000;
 
 export class ScribeMetrics {
   readonly history: History;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /** How long the disk takes to make a group commit durable. */
   readonly syncs = new Durations();
   readonly readiness = new ScribeReadiness();
@@ -33,7 +33,7 @@ export class ScribeMetrics {
     this.directory = directory;
     this.#clock = clock;
     this.history = new History(clock);
-    this.troubles = new Troubles(log, clock);
+    this.alarms = new Alarms(log, clock);
   }
 
   /** Space on the disk for this process; null before the first answer. A disk that hangs must not block a status. */
@@ -61,7 +61,7 @@ export class ScribeMetrics {
     if (disbelieved !== this.#disbelieved && disbelieved !== null) {
       const { workerId, address } = disbelieved;
       const what = `worker ${workerId} at ${address} names a term far ahead, and is not believed`;
-      this.troubles.report(FAULTY_PEER, what, { key: `term of ${workerId}`, forMillis: NOTABLE_MILLIS });
+      this.alarms.raise(FAULTY_PEER, what, { key: `term of ${workerId}`, forMillis: NOTABLE_MILLIS });
       this.history.note('fault', { detail: `worker ${workerId} names a term far ahead` });
     }
     this.#disbelieved = disbelieved;

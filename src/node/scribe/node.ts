@@ -1,10 +1,10 @@
 /** A complete scribe: its journal, its protocol machine and its links, started and stopped together. */
 
+import type { Alarm } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import type { Trouble } from '../../base/troubles/troubles.ts';
 import { isNonVoter, membersOf, peerAddressesOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, EntryId, Index } from '../../core/types.ts';
@@ -156,7 +156,7 @@ export class ScribeNode {
       configuration: () => this.#driver.core.configuration,
       isLed: () => this.#driver.core.leader !== null,
       workers: () => this.#links.workers,
-      known: new KnownWorkers(parts.directory, parts.metrics.troubles),
+      known: new KnownWorkers(parts.directory, parts.metrics.alarms),
       call: parts.call,
     });
   }
@@ -262,7 +262,7 @@ export class ScribeNode {
         security: opened.security,
         clusterId,
         identity: { role: 'scribe', id: scribeId, key: storageUuid, address: reachedAt },
-        troubles: metrics.troubles,
+        alarms: metrics.alarms,
         log,
         clock: systemClock,
         configuration: () => driver?.core.configuration.configuration,
@@ -364,7 +364,7 @@ export class ScribeNode {
       blobs = new BlobStore({
         journal,
         labels: store,
-        troubles: metrics.troubles,
+        alarms: metrics.alarms,
         log,
         holds,
         archive,
@@ -450,10 +450,10 @@ export class ScribeNode {
    * The part of the status that is cheap enough to be read at every change.
    * @internal
    */
-  get summary(): { readonly configuration: Configuration; readonly troubles: readonly Trouble[] } {
+  get summary(): { readonly configuration: Configuration; readonly alarms: readonly Alarm[] } {
     return {
       configuration: this.#driver.core.configuration.configuration,
-      troubles: [...this.metrics.troubles.list(), ...(this.#opened.security.credentials?.troubles ?? [])],
+      alarms: [...this.metrics.alarms.list(), ...(this.#opened.security.credentials?.alarms ?? [])],
     };
   }
 
@@ -495,7 +495,7 @@ export class ScribeNode {
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       ...this.#blobs.status(),
-      troubles: this.summary.troubles,
+      alarms: this.summary.alarms,
       links: this.#links.status(this.#driver.whyNoFastPath),
       ...this.#timing,
       history: this.metrics.history.status(),

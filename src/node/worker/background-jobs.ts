@@ -32,7 +32,7 @@ export class BackgroundJobs {
   readonly #ending = new AbortController();
 
   constructor(
-    parts: Omit<RunningWorker, 'peers' | 'signal' | 'troubles' | 'transferLeadership'>,
+    parts: Omit<RunningWorker, 'peers' | 'signal' | 'alarms' | 'transferLeadership'>,
     start: SnapshotBase | null,
   ) {
     const { options, host } = parts;
@@ -42,7 +42,7 @@ export class BackgroundJobs {
       ...parts,
       peers,
       signal,
-      troubles: options.troubles.until(signal),
+      alarms: options.alarms.until(signal),
       transferLeadership: (to) => (this.checkpointer ?? parts.driver).transferLeadership(to),
     };
     this.#worker = worker;

@@ -11,7 +11,7 @@ import { EventQueue } from '../../base/event-queue.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
-import type { Alarm, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
+import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
 import { commitQuorumOf } from '../../core/quorum.ts';
 import type { Batch, EntryId, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
 import { WorkerCore } from '../../core/worker/core.ts';
@@ -299,7 +299,7 @@ export class WorkerDriver {
     if (effects.commits.length > 0 || effects.changed) this.#awaitQuorum();
     if (effects.commits.length > 0) this.#committed(effects.commits, now);
     if (effects.readable.length + effects.refusedReads.length > 0) this.#answerReads(effects);
-    if (effects.transfers.length + effects.alarms.length > 0) this.#report(effects);
+    if (effects.transfers.length + effects.anomalies.length > 0) this.#report(effects);
     if (effects.changed) this.#changed();
   }
 
@@ -322,7 +322,7 @@ export class WorkerDriver {
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'leadership was to be handed over');
       this.#transferred(outcome === 'done');
     }
-    for (const alarm of effects.alarms) this.#options.log.error(alarm, ALARMS[alarm.kind]);
+    for (const anomaly of effects.anomalies) this.#options.log.error(anomaly, ANOMALIES[anomaly.kind]);
   }
 
   #committed(batches: readonly Batch[], now: number): void {
@@ -432,8 +432,8 @@ export class WorkerDriver {
   }
 }
 
-/** What the log says for each alarm of the protocol logic. */
-const ALARMS: Record<Alarm['kind'], string> = {
+/** What the log says for each anomaly of the protocol logic. */
+const ANOMALIES: Record<Anomaly['kind'], string> = {
   'disk-went-back':
     'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted, replace it',
   'unknown-disk':

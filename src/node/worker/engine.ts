@@ -1,6 +1,6 @@
 /** The contract of an engine: a server beside the worker that holds the state in place of a state machine. */
 
-import type { Troubles } from '../../base/troubles/troubles.ts';
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { Index, SnapshotBase, Term } from '../../core/types.ts';
 import type { BuiltInServiceFactory } from './built-in-service.ts';
 import type { ServiceFactory } from './service.ts';
@@ -25,7 +25,7 @@ export interface Engine {
 /** What a server tells its worker. The functions need no `this`. */
 export interface EngineContext {
   /** The worker's list, which `check` shows. What is reported there outlasts this server. */
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /**
    * The state is lost, or has effects that will never be committed. The worker stops this server and builds another from the
    * log. It gives up instead if `cause` is a ScriptoriumError with CODE_MISSING or SNAPSHOT_REFUSED.

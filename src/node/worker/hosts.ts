@@ -1,10 +1,10 @@
 /** The two kinds of `StateHost`. The rest of a worker need not know which one it has. */
 
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
@@ -42,11 +42,11 @@ const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 /** Resolves with a host whose state is empty. `fetch` gets code from the scribes. */
 export function startHost(
-  { machine, crashes, log, troubles }: WorkerIncarnationOptions,
+  { machine, crashes, log, alarms }: WorkerIncarnationOptions,
   fetch: CodeLibrary['fetch'],
 ): Promise<StateHost> {
   return isEngine(machine)
-    ? EngineHost.open(machine, crashes, troubles)
+    ? EngineHost.open(machine, crashes, alarms)
     : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
 }
 
@@ -81,14 +81,14 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, driver, peers, followers, signal, troubles, transferLeadership } = worker;
+    const { options, driver, peers, followers, signal, alarms, transferLeadership } = worker;
     const { log, workerId } = options;
     this.observer = services;
-    const memory = new MemoryWatch({ peers, log, troubles, host: this, followers, transferLeadership });
+    const memory = new MemoryWatch({ peers, log, alarms, host: this, followers, transferLeadership });
     const comparison = new StateComparison({
       peers,
       log,
-      troubles,
+      alarms,
       workerId,
       followers,
       digests: () => this.digests,
@@ -134,11 +134,11 @@ class EngineHost implements StateHost {
     this.#crash = crash;
   }
 
-  static async open(engine: BuiltInEngine, crashes: CrashHistory, troubles: Troubles): Promise<EngineHost> {
+  static async open(engine: BuiltInEngine, crashes: CrashHistory, alarms: Alarms): Promise<EngineHost> {
     const crash = new AbortController();
     let host: EngineHost | undefined;
     const server = await engine.start({
-      troubles,
+      alarms,
       died: (cause) => crash.abort(cause),
       blame: (index) => (host === undefined ? crashes.ofLog(index) : host.#blame(index)),
       passed: (index) => crashes.applied(index),

@@ -63,7 +63,7 @@ export class WorkerIncarnation {
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
     this.#tickets = new TicketReader(options.access);
-    this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.troubles);
+    this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.alarms);
     this.host = host;
     const incarnation = randomHex(16);
     const address = advertisedBy(options);
@@ -73,7 +73,7 @@ export class WorkerIncarnation {
       ...options.access,
       identity: { role: 'worker', id: options.workerId, key: incarnation, address },
       log: options.log,
-      troubles: options.troubles,
+      alarms: options.alarms,
       clock: systemClock,
       configuration: () => this.#driver?.core.configuration.configuration,
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused

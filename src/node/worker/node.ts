@@ -1,12 +1,12 @@
 /** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
 
+import { Alarms } from '../../base/alarms/alarms.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import { Troubles } from '../../base/troubles/troubles.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -105,7 +105,7 @@ export class WorkerNode implements LogService {
    */
   readonly security: Security;
   /** Takes what fails beside this worker, such as in a further port, so that `check` shows it. */
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
@@ -156,8 +156,8 @@ export class WorkerNode implements LogService {
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
-    this.troubles = new Troubles(this.#log);
-    this.#crashLoop = new CrashLoop(this.troubles, systemClock);
+    this.alarms = new Alarms(this.#log);
+    this.#crashLoop = new CrashLoop(this.alarms, systemClock);
     this.#batchLimits = options;
     this.#settings = new SettingsLease({
       names: ['maxBatchBytes', 'maxBatchesInFlight'],
@@ -233,7 +233,7 @@ export class WorkerNode implements LogService {
 
   /** @internal */
   get summary(): ReturnType<typeof summaryOf> {
-    return summaryOf({ troubles: this.troubles, access: this.#access }, this.#current);
+    return summaryOf({ alarms: this.alarms, access: this.#access }, this.#current);
   }
 
   /** @internal */
@@ -510,7 +510,7 @@ export class WorkerNode implements LogService {
       scribes: this.#contacts,
       transport: this.#transport,
       access: this.#access,
-      troubles: this.troubles,
+      alarms: this.alarms,
       log: this.#log,
       loggedClock: this.#loggedClock,
       proposals: this.#proposals,

@@ -1,5 +1,6 @@
 /** The options of a worker, and their check. */
 
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import {
@@ -18,7 +19,6 @@ import {
   rule,
   TEXT,
 } from '../../base/options.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
@@ -122,7 +122,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly access: Access;
   readonly log: Logger;
   /** Shared by all incarnations. */
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /** The built-in services, and those of the option `services`. */
   readonly serviceTable: Readonly<Record<string, BuiltInServiceFactory | LazyService>>;
   /** May change while the worker runs. */

@@ -1,9 +1,9 @@
 /** Decides how a worker goes on after its state machine has died, or after the log that it needs was dropped. */
 
+import type { Alarms } from '../../base/alarms/alarms.ts';
+import { CRASH_LOOP, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError } from '../../base/errors.ts';
-import { CRASH_LOOP, RECURRING_MILLIS } from '../../base/troubles/kinds.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import type { Index } from '../../core/types.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
@@ -33,7 +33,7 @@ export function decideRestart(
   return { needs: index }; // a snapshot of another worker may have come past it
 }
 
-/** One crash is no trouble: the engine of a deposed leader must end. A second one within this time is. */
+/** One crash raises no alarm: the engine of a deposed leader must end. A second one within this time does. */
 const LOOP_MILLIS = 10 * 60_000;
 /** More crashes in quick succession than it takes to find an entry that is to blame. */
 const MAX_QUICK_CRASHES = 8;
@@ -45,14 +45,14 @@ const BACKOFF_MILLIS = 3000;
  * ask it why. It then waits, with its port open, before it builds the next state.
  */
 export class CrashLoop {
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   readonly #clock: Pick<Clock, 'now'>;
   #crashes = 0;
   #quickCrashes = 0;
   #resumesAt = Number.NEGATIVE_INFINITY;
 
-  constructor(troubles: Troubles, clock: Pick<Clock, 'now'>) {
-    this.#troubles = troubles;
+  constructor(alarms: Alarms, clock: Pick<Clock, 'now'>) {
+    this.#alarms = alarms;
     this.#clock = clock;
   }
 
@@ -68,7 +68,7 @@ export class CrashLoop {
     this.#quickCrashes = ranMillis < QUICK_MILLIS ? this.#quickCrashes + 1 : 1;
     this.#resumesAt = now + (mayBackOff && this.#quickCrashes >= MAX_QUICK_CRASHES ? BACKOFF_MILLIS : 0);
     if (this.#crashes > 1)
-      this.#troubles.report(CRASH_LOOP, `it has lost its state ${this.#crashes} times in a row`, {
+      this.#alarms.raise(CRASH_LOOP, `it has lost its state ${this.#crashes} times in a row`, {
         cause,
         forMillis: RECURRING_MILLIS,
       });

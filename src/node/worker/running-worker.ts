@@ -1,7 +1,7 @@
 /** What the parts of an incarnation work with. They never call the incarnation or the node. */
 
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { ScriptoriumError } from '../../base/errors.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import type { Incarnation, Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
@@ -25,7 +25,7 @@ export interface RunningWorker {
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;
   /** For those that end with the incarnation. */
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
   /** See `Checkpointer.transferLeadership`. */

@@ -4,8 +4,8 @@
  * The services of this package get more, which built-in-service.ts declares.
  */
 
+import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { Logger } from '../../base/log.ts';
-import type { Troubles } from '../../base/troubles/troubles.ts';
 import type { Index } from '../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { LogService } from '../client/log-service.ts';
@@ -67,10 +67,10 @@ export interface WorkerContext {
   readonly clusterId: string;
   /** The name by which operators know the worker. */
   readonly workerId: string;
-  /** Writes to the worker's log. Report what lasts to `troubles` instead. */
+  /** Writes to the worker's log. Report what lasts to `alarms` instead. */
   readonly logger: Logger;
   /** Takes what fails in the background, so that `check` shows it. What the service has reported ends with it. */
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /** Aborted when this service ends. */
   readonly signal: AbortSignal;
   /** The worker as its own client. Commands take effect once, through whichever worker leads. */

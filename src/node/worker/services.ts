@@ -49,8 +49,8 @@ export class Services {
     driver.tally.watch = (batch) => this.#committed(batch);
     this.#supervision = {
       clock: systemClock,
-      alarmClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
-      troubles: options.troubles,
+      wakeClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
+      alarms: options.alarms,
       contextOf: (signal, name) => this.#contextOf(signal, name),
       requestReport: () => worker.host.requestReport(),
     };
@@ -327,7 +327,7 @@ export class Services {
       workerId: options.workerId,
       incarnation,
       logger: options.log,
-      troubles: options.troubles.until(signal),
+      alarms: options.alarms.until(signal),
       signal,
       machineOptions: 'options' in options.machine ? options.machine.options : undefined,
       client: options.service,

@@ -4,11 +4,11 @@
  */
 
 import { types } from 'node:util';
+import { type AlarmKind, type Alarms, shown } from '../../base/alarms/alarms.ts';
+import { FAILED_READ, FAILED_SERVICE, FAILING_JOB, HELD_WRITES, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, type Rule } from '../../base/options.ts';
-import { FAILED_READ, FAILED_SERVICE, FAILING_JOB, HELD_WRITES, RECURRING_MILLIS } from '../../base/troubles/kinds.ts';
-import { shown, type TroubleKind, type Troubles } from '../../base/troubles/troubles.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Index } from '../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
@@ -36,8 +36,8 @@ const READ_FAULTS: readonly ErrorCode[] = ['CORRUPT', 'IO_ERROR', 'STORE_FAILED'
 export interface Supervision {
   readonly clock: Clock;
   /** For `wakeAt`. Its timers may fire early. */
-  readonly alarmClock: Clock;
-  readonly troubles: Troubles;
+  readonly wakeClock: Clock;
+  readonly alarms: Alarms;
   contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'>;
   /** Has `applied` or `missedReport` called soon. */
   requestReport(): void;
@@ -46,7 +46,7 @@ export interface Supervision {
 interface Instance {
   readonly worker: BuiltInContext;
   readonly ending: AbortController;
-  readonly alarm: Alarm;
+  readonly waker: Waker;
   hooks: BuiltInService;
 }
 
@@ -139,8 +139,8 @@ export class SupervisedService {
 
   changed(): void {
     this.tell('changed', (hooks) => hooks.changed?.());
-    this.#instance?.alarm.arm();
-    if (this.#instance?.worker.isLeader() === false) this.#parts.troubles.clear(FAILING_JOB, this.name);
+    this.#instance?.waker.arm();
+    if (this.#instance?.worker.isLeader() === false) this.#parts.alarms.clear(FAILING_JOB, this.name);
   }
 
   /** Calls a hook that the service must not miss, so it is made again if the hook fails. */
@@ -189,7 +189,7 @@ export class SupervisedService {
   /** `isHolding`: whether commands wait now. */
   status(isHolding = false): ServiceStatus | undefined {
     const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
-    if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
+    if (this.#instance?.waker.isHanging === true) this.#noteFault('wake', 'it does not end');
     const refusal = this.#refusal;
     if (!isHolding || refusal === null || this.#parts.clock.now() - refusal.since < HELD_MILLIS) return own;
     const held = { ...HELD_WRITES, what: `the service ${this.name} admits no commands`, detail: shown(refusal.why) };
@@ -217,12 +217,12 @@ export class SupervisedService {
 
   #noteFault(hook: string, error: unknown): string {
     const text = `${hook}: ${shown(error)}`;
-    this.#reportTrouble(FAILED_SERVICE, 'fails', text);
+    this.#raiseAlarm(FAILED_SERVICE, 'fails', text);
     return text;
   }
 
-  #reportTrouble(kind: TroubleKind, what: string, cause: unknown): void {
-    this.#parts.troubles.report(kind, `the service ${this.name} ${what}`, {
+  #raiseAlarm(kind: AlarmKind, what: string, cause: unknown): void {
+    this.#parts.alarms.raise(kind, `the service ${this.name} ${what}`, {
       key: this.name,
       cause,
       forMillis: RECURRING_MILLIS,
@@ -233,8 +233,8 @@ export class SupervisedService {
     this.#fault = null;
     const ending = new AbortController();
     const context = this.#parts.contextOf(ending.signal, this.name);
-    const alarm = new Alarm(this.#parts.alarmClock, context, () => this.#wake());
-    const instance: Instance = { worker: { ...context, wakeAt: (at) => alarm.set(at) }, ending, alarm, hooks: {} };
+    const waker = new Waker(this.#parts.wakeClock, context, () => this.#wake());
+    const instance: Instance = { worker: { ...context, wakeAt: (at) => waker.set(at) }, ending, waker, hooks: {} };
     this.#instance = instance;
     this.tell('its factory', () => {
       const hooks = atOnce(factory(instance.worker));
@@ -260,7 +260,7 @@ export class SupervisedService {
     const instance = this.#instance;
     if (instance === null) return;
     this.#instance = null;
-    instance.alarm.stop();
+    instance.waker.stop();
     instance.ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
     const { unavailable } = this;
     for (const { reject } of this.#reads) reject(unavailable);
@@ -289,13 +289,13 @@ export class SupervisedService {
     const { hooks } = this;
     try {
       await hooks?.wake?.();
-      this.#parts.troubles.clear(FAILING_JOB, this.name);
+      this.#parts.alarms.clear(FAILING_JOB, this.name);
       return true;
     } catch (error) {
       if (hooks !== this.hooks) return false;
       if (isOwnFault(error)) this.#noteFault('wake', error);
       else if (this.#instance?.worker.isLeader() === true && (error as ScriptoriumError).code !== 'CLOSED')
-        this.#reportTrouble(FAILING_JOB, 'cannot do what is due', error);
+        this.#raiseAlarm(FAILING_JOB, 'cannot do what is due', error);
       return false;
     }
   }
@@ -327,7 +327,7 @@ export class SupervisedService {
 
   #readFailure(cause: unknown): ScriptoriumError {
     if (isScriptoriumError(cause) && cause.name === 'ScriptoriumError') {
-      if (READ_FAULTS.includes(cause.code)) this.#reportTrouble(FAILED_READ, 'could not read stored data', cause);
+      if (READ_FAULTS.includes(cause.code)) this.#raiseAlarm(FAILED_READ, 'could not read stored data', cause);
       return cause;
     }
     const message = `the service ${this.name} has failed in ${this.#noteFault('read', cause)}; correct the service`;
@@ -352,7 +352,7 @@ export class SupervisedService {
 }
 
 /** Rings once at a time of the log's clock, on the leader, and again after a pause until `ring` succeeds. */
-class Alarm {
+class Waker {
   readonly #clock: Clock;
   readonly #worker: Pick<BuiltInContext, 'isLeader' | 'loggedMillis'>;
   readonly #ring: () => Promise<boolean>;

@@ -2,8 +2,8 @@
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { SERVER_ALARMS } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
-import { SERVER_TROUBLES } from '../../base/troubles/kinds.ts';
 import { counter, gauge, type MetricSample, possibleFindings, type ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
@@ -156,7 +156,7 @@ function countsOf(findings: readonly Finding[], own: WorkerStatus): readonly Met
     const key = `${severity} ${code}`;
     counts.set(key, { labels: { code, severity }, value: (counts.get(key)?.value ?? 0) + count });
   };
-  for (const possible of [...builtIn, ...SERVER_TROUBLES, ...possibleFindings(own)]) add(possible, 0);
+  for (const possible of [...builtIn, ...SERVER_ALARMS, ...possibleFindings(own)]) add(possible, 0);
   for (const finding of findings) add(finding, 1);
   return [...counts.values()];
 }

@@ -1,6 +1,7 @@
 /** How a worker finds the cluster that the peers have formed, and notices when they have another. */
+
+import { ABSENT_PEER, UNLISTED_MEMBER } from '../../base/alarms/kinds.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { ABSENT_PEER, UNLISTED_MEMBER } from '../../base/troubles/kinds.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
@@ -68,8 +69,8 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
   const clusters = answers.map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
   const absent = answers.filter((_, at) => clusters[at] !== clusterId);
   if (isReady && absent.length > 0)
-    worker.troubles.report(ABSENT_PEER, `not all of its peers are members: ${absent.map(describe).join('; ')}`);
-  else worker.troubles.clear(ABSENT_PEER);
+    worker.alarms.raise(ABSENT_PEER, `not all of its peers are members: ${absent.map(describe).join('; ')}`);
+  else worker.alarms.clear(ABSENT_PEER);
   const theirs = clusters.find((one) => 2 * clusters.filter((other) => other === one).length > count) ?? clusterId;
   if (theirs === clusterId) return null;
   const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${theirs}`;
@@ -77,8 +78,8 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
 }
 
 /** Blank scribes form a cluster with those that they list, so a list is a guard only while it has all members. */
-export function reportUnlisted({ others, names }: Peering, { summary, metrics: { troubles } }: ScribeNode): void {
+export function reportUnlisted({ others, names }: Peering, { summary, metrics: { alarms } }: ScribeNode): void {
   const voters = summary.configuration.scribes.map(({ address }) => address);
-  if (voters.length <= others.length + 1) troubles.clear(UNLISTED_MEMBER);
-  else troubles.report(UNLISTED_MEMBER, `its ${names.peers} lack some of the members: ${voters.join(', ')}`);
+  if (voters.length <= others.length + 1) alarms.clear(UNLISTED_MEMBER);
+  else alarms.raise(UNLISTED_MEMBER, `its ${names.peers} lack some of the members: ${voters.join(', ')}`);
 }

@@ -5,16 +5,16 @@
 
 import { setImmediate } from 'node:timers/promises';
 import createKeyValueStore from '../../../src/apps/kv/machine.ts';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { checkCommands } from '../../../src/node/client/commands.ts';
 import type { ProposeOptions } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { madeUpWorker } from '../../harness/made-up-status.ts';
 
 export class OrderedLog {
-  readonly troubles = new Troubles(silentLogger);
+  readonly alarms = new Alarms(silentLogger);
   readonly #machine = createKeyValueStore();
   #index = 0;
   /** What the next calls fail with, before they take effect. */

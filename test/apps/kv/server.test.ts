@@ -406,7 +406,7 @@ test('N12 more connections than the cap are refused with an error', async () => 
   const clients = [await open(server), await open(server)];
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
   assert.equal(await untilEnd(await open(server), ''), '-ERR max number of clients reached\r\n');
-  assert.equal(log.troubles.list()[0]?.code, 'full-port');
+  assert.equal(log.alarms.list()[0]?.code, 'full-port');
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
 });
 

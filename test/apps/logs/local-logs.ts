@@ -8,10 +8,10 @@ import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
 import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import type { StateMachineFactory } from '../../../src/node/machine/contract.ts';
@@ -74,7 +74,7 @@ export class LocalLogs {
       logger: silentLogger,
       signal: new AbortController().signal,
     };
-    return new LogServer({ ...host, troubles: new Troubles(silentLogger) } as LogHost);
+    return new LogServer({ ...host, alarms: new Alarms(silentLogger) } as LogHost);
   }
 
   apply(command: Uint8Array, body?: Uint8Array): Uint8Array {

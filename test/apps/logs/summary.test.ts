@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SLICE_LOGS } from '../../../src/apps/logs/format/queries.ts';
 import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { LocalLogs } from './local-logs.ts';
 
@@ -18,7 +18,7 @@ function watched(local: LocalLogs) {
     if (machine.isDown) throw new Error('down');
     return await local.ask(query);
   };
-  const summary = new LogSummary(ask, [], new Troubles(silentLogger), clock);
+  const summary = new LogSummary(ask, [], new Alarms(silentLogger), clock);
   const refresh = async (): Promise<void> => {
     clock.advance(clock.pending[0] ?? 0);
     await turn();

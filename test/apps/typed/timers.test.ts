@@ -6,8 +6,8 @@ import { z } from 'zod';
 import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { timersService } from '../../../src/apps/typed/server/services.ts';
 import { MAX_FIRED_PER_ENTRY, TimerTable } from '../../../src/apps/typed/timers/table.ts';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { MemoryUse } from '../../../src/core/types.ts';
 import { defineMachine, type FailedTimer, machineClient } from '../../../src/machine.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
@@ -165,8 +165,8 @@ function leader() {
   };
   const job = new SupervisedService('timers', timersService, {
     clock,
-    alarmClock: clock,
-    troubles: new Troubles(silentLogger),
+    wakeClock: clock,
+    alarms: new Alarms(silentLogger),
     requestReport() {},
     contextOf: () => worker as BuiltInContext,
   });

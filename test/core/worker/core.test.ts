@@ -198,10 +198,10 @@ describe('a worker and what no honest peer sends', () => {
     const round = bench.campaign();
     bench.probeReply('scribe:c', round, at(0, 0), Number.MAX_SAFE_INTEGER);
     assert.equal(sent(bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 7)), 'vote').length, 0);
-    const { sends, alarms } = bench.receive('scribe:b', bench.probeAnswer(round, at(0, 0), 8));
+    const { sends, anomalies } = bench.receive('scribe:b', bench.probeAnswer(round, at(0, 0), 8));
     const terms = sends.flatMap(({ message }) => (message.kind === 'vote' ? message.term : []));
     assert.deepEqual(terms, [9, 9, 9]);
-    assert.deepEqual(alarms, [{ kind: 'far-term', scribeId: 'c', storageUuid: 'c' }]);
+    assert.deepEqual(anomalies, [{ kind: 'far-term', scribeId: 'c', storageUuid: 'c' }]);
   });
 });
 

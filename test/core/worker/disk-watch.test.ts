@@ -28,9 +28,9 @@ describe('a leader', () => {
   for (const [what, tail, term, fenced] of cases) {
     test(`S40 R26: a scribe that ${what} is ${fenced ? 'fenced' : 'counted'}`, () => {
       const { bench, round } = reconnected();
-      const { alarms } = bench.receive('scribe:a', bench.probeAnswer(round, tail, term));
+      const { anomalies } = bench.receive('scribe:a', bench.probeAnswer(round, tail, term));
       const expected = { kind: 'disk-went-back', scribeId: 'a', storageUuid: 'a' };
-      assert.deepEqual(alarms, fenced ? [expected] : []);
+      assert.deepEqual(anomalies, fenced ? [expected] : []);
       bench.acknowledge('scribe:b', at(2, 1));
       assert.equal(bench.core.commit, fenced ? 1 : 2);
       bench.acknowledge('scribe:a', at(2, 1));
@@ -43,7 +43,7 @@ describe('a leader', () => {
   test('P03: a late answer to an older question fences nobody', () => {
     const { bench, round } = reconnected();
     bench.linkScribe('a');
-    assert.deepEqual(bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 1)).alarms, []);
+    assert.deepEqual(bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 1)).anomalies, []);
     bench.acknowledge('scribe:b', at(2, 1));
     assert.equal(bench.core.commit, 2);
   });
@@ -60,8 +60,8 @@ describe('a leader', () => {
   test('R13: a known name with another uuid is reported once, and its answers count for nothing', () => {
     const bench = new Bench();
     bench.lead();
-    assert.deepEqual(bench.linkScribe('z', 'a').alarms, [{ kind: 'unknown-disk', scribeId: 'a', storageUuid: 'z' }]);
-    assert.deepEqual(bench.linkScribe('z', 'a').alarms, []);
+    assert.deepEqual(bench.linkScribe('z', 'a').anomalies, [{ kind: 'unknown-disk', scribeId: 'a', storageUuid: 'z' }]);
+    assert.deepEqual(bench.linkScribe('z', 'a').anomalies, []);
     bench.acknowledge('scribe:b', at(1, 1));
     bench.acknowledge('scribe:z', at(1, 1));
     assert.equal(bench.core.commit, 0);

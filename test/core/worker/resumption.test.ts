@@ -177,8 +177,8 @@ describe('a leader that no majority answers', () => {
   test('R8 R26: does not lead on once a disk has gone back: it would count again', () => {
     const { effects } = suspended(0, (bench) => {
       const [probe] = sent(bench.linkScribe('a'), 'probe');
-      const { alarms } = bench.receive('scribe:a', { ...bench.probeAnswer(probe?.round ?? 0, at(0, 0), TERM) });
-      assert.equal(alarms[0]?.kind, 'disk-went-back');
+      const { anomalies } = bench.receive('scribe:a', { ...bench.probeAnswer(probe?.round ?? 0, at(0, 0), TERM) });
+      assert.equal(anomalies[0]?.kind, 'disk-went-back');
     });
     assert.equal(sent(effects, 'probe').length, 0);
   });
@@ -186,9 +186,9 @@ describe('a leader that no majority answers', () => {
   test('R8 R26: does not lead on where a disk that has acknowledged went back meanwhile, and says so', () => {
     for (const back of [{ tail: at(0, 0) }, { term: TERM - 1 }]) {
       const lost = suspended();
-      const { alarms } = answer(lost, 'scribe:a', back);
+      const { anomalies } = answer(lost, 'scribe:a', back);
       assert.deepEqual(
-        alarms.map((alarm) => [alarm.kind, 'storageUuid' in alarm && alarm.storageUuid]),
+        anomalies.map((anomaly) => [anomaly.kind, 'storageUuid' in anomaly && anomaly.storageUuid]),
         [['disk-went-back', 'a']],
       );
       answer(lost, 'scribe:b');
@@ -197,7 +197,7 @@ describe('a leader that no majority answers', () => {
       assert.notEqual(lost.bench.campaign(), lost.round);
     }
     const lost = suspended();
-    assert.deepEqual(answer(lost, 'scribe:c', { tail: at(0, 0), term: TERM - 1 }).alarms, []);
+    assert.deepEqual(answer(lost, 'scribe:c', { tail: at(0, 0), term: TERM - 1 }).anomalies, []);
   });
 
   test('R8: goes on supplying who followed, or asked to meanwhile, but not who is gone', () => {

@@ -45,7 +45,7 @@ await Cluster.with(
     assert.equal(credits.length, told.length);
     for (const { position, coins } of told) assert.equal(credits[position], coins, `credit ${position}`);
     assert.ok(new Set(credits).size > 1, 'these versions compute alike, so the run shows nothing');
-    for (const { id } of cluster.workers) assert.deepEqual((await cluster.workerStatus(id))?.troubles, []);
+    for (const { id } of cluster.workers) assert.deepEqual((await cluster.workerStatus(id))?.alarms, []);
     console.log(`all ${told.length} credits are as they were acknowledged`);
   },
 );

@@ -138,7 +138,7 @@ test('a function decides, also about the source of a fork; if it throws, only th
   assert.equal((await put({ 'x-user': 'Bob' })).status, 403);
   assert.equal((await put({ 'x-user': 'Ada', 'stream-forked-from': '/x/v1/stream/news' })).status, 403);
   assert.match(await (await put({})).text(), /^not executed: the request could not be checked/);
-  await until('the trouble', () => node.troubles.find(({ detail }) => detail?.includes('toLowerCase')));
+  await until('the alarm', () => node.alarms.find(({ detail }) => detail?.includes('toLowerCase')));
   assert.equal((await put({ 'x-user': 'Ada' })).status, 201);
 });
 

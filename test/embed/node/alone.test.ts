@@ -60,17 +60,17 @@ test('one node', async (context) => {
     assert.ok(beyond < ballast.length / 2, `${beyond} bytes beyond what the process has`);
   });
 
-  await context.test('calls a task again that has thrown, and tells of the trouble', async () => {
-    const [troubles, ending] = [on(node, 'trouble'), new AbortController()];
+  await context.test('calls a task again that has thrown, and tells of the alarm', async () => {
+    const [alarms, ending] = [on(node, 'alarm'), new AbortController()];
     let runs = 0;
     await node.whileLeader(() => (++runs < 3 ? assert.fail('no mail') : ending.abort()), { signal: ending.signal });
     const code = 'failing-leader-task';
-    for await (const [trouble] of troubles) {
-      if (trouble.code !== code) continue; // a busy host has others
-      assert.deepEqual([runs, trouble.detail, trouble.isOver], [3, 'no mail', false]);
+    for await (const [alarm] of alarms) {
+      if (alarm.code !== code) continue; // a busy host has others
+      assert.deepEqual([runs, alarm.detail, alarm.isOver], [3, 'no mail', false]);
       break;
     }
-    assert.ok((await node.status()).worker?.troubles?.some((one) => one.code === code));
+    assert.ok((await node.status()).worker?.alarms?.some((one) => one.code === code));
   });
 
   await context.test('ends all loops at a stop, and serves their handlers until they are done', async () => {

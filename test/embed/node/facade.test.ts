@@ -93,7 +93,7 @@ test('`ready` says why the node has failed', async (context) => {
   await Promise.all(ends);
 });
 
-test('a task runs for no term that is over, and never twice at a time; one that ignores its signal is a trouble', async (context) => {
+test('a task runs for no term that is over, and never twice at a time; one that ignores its signal is an alarm', async (context) => {
   context.mock.timers.enable({ apis: ['setInterval'] });
   const { node, events, lead } = open(context);
   const hanging = deferred();

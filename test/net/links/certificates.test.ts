@@ -363,7 +363,7 @@ test('N12: a port that is full of idle clients has a place for an admin', async 
     port: 0,
     security: { credentials, insecure: false },
     capacity: 2,
-    troubles: { report: ({ code }) => void reported.add(code) },
+    alarms: { raise: ({ code }) => void reported.add(code) },
     hasLoginTimeout: true,
     connected: (socket) => {
       port.admit(socket);

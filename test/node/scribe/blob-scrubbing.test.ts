@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { BlobRepair } from '../../../src/node/scribe/blobs/repair.ts';
 
 /** The pause after a pass over one blob, whose small reads take these times on a made-up clock. */
@@ -19,7 +19,7 @@ async function pauseAfter(context: TestContext, readMillis: readonly number[]): 
     }
   }
   const repair = new BlobRepair({
-    options: { troubles: new Troubles(silentLogger), logStart: () => 0 },
+    options: { alarms: new Alarms(silentLogger), logStart: () => 0 },
     labels: { all: [{ id: 'blob' }], find: () => undefined },
     files: { packs: [], verify, folder: { scrub: async () => {} } },
   } as never);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { type KeeperOptions, PackKeeper } from '../../../src/node/scribe/blobs/pack-keeper.ts';
 
 test('a scribe evicts only packs that its catalog calls live, since an export would not miss the others', async () => {
@@ -15,7 +15,7 @@ test('a scribe evicts only packs that its catalog calls live, since an export wo
       retain() {},
       remove: (id: number) => removed.push(id),
     },
-    troubles: new Troubles(silentLogger),
+    alarms: new Alarms(silentLogger),
     coldThrough: () => 4,
     loggedColdThrough: () => 4,
     hasTiering: () => true,

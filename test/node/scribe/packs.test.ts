@@ -552,13 +552,13 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
     const client = await startWorker(() => ({ bodies, livePacks: async () => NO_CATALOG }));
     await client.ready({ deadlineMillis: 60_000 });
     await client.propose(Buffer.from('x'), { body: SMALL });
-    const trouble = () => nodes[0]!.status().troubles?.find(({ code }) => code === 'failing-compaction');
+    const alarm = () => nodes[0]!.status().alarms?.find(({ code }) => code === 'failing-compaction');
     const obstacle = pathOf('s0/blobs/0000000000000001.index');
     mkdirSync(obstacle, { recursive: true });
     await assert.rejects(takeSnapshot(contacts), /keep the bodies/);
-    assert.match(await until('the error', () => trouble()?.detail), /is a directory/);
+    assert.match(await until('the error', () => alarm()?.detail), /is a directory/);
     rmSync(obstacle, { recursive: true });
-    await until('its end', () => trouble() === undefined || undefined);
+    await until('its end', () => alarm() === undefined || undefined);
     assert.ok(readFileSync(obstacle).length > 0);
   });
 

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import type { BuiltInContext, BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
@@ -20,14 +20,14 @@ const hangs = (): Promise<never> => new Promise(() => {});
 
 function supervise(factory: (worker: BuiltInContext) => unknown) {
   const clock = new ManualClock();
-  const troubles = new Troubles(silentLogger, clock);
+  const alarms = new Alarms(silentLogger, clock);
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
   const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as BuiltInContext;
   const service: SupervisedService = new SupervisedService('own', factory as BuiltInServiceFactory, {
     clock,
-    alarmClock: clock,
-    troubles,
+    wakeClock: clock,
+    alarms,
     contextOf,
     requestReport: () => service.applied(undefined),
   });
@@ -40,7 +40,7 @@ function supervise(factory: (worker: BuiltInContext) => unknown) {
   const read = async () => await service.read(BYTE, { timeoutMillis: 1000 });
   const fault = (wanted = 'failed-service'): string => {
     service.status();
-    return troubles.list().find(({ code }) => code === wanted)?.detail ?? '';
+    return alarms.list().find(({ code }) => code === wanted)?.detail ?? '';
   };
   return { service, world, pass, read, fault };
 }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { Troubles } from '../../../src/base/troubles/troubles.ts';
 import { WriteThrottle } from '../../../src/node/worker/proposals/write-throttle.ts';
 import { SnapshotScheduler } from '../../../src/node/worker/snapshots/scheduler.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -51,7 +51,7 @@ describe('the scheduler of snapshots', () => {
     const [limit, order] = [context.mock.fn(), context.mock.fn(() => new Promise(() => {}))];
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
-    const around = { peers: { scribes: async () => [] }, members: {}, troubles: new Troubles(silentLogger) };
+    const around = { peers: { scribes: async () => [] }, members: {}, alarms: new Alarms(silentLogger) };
     const snapshots = { status: { failures: 0, logBytes: BOUND }, order };
     const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
     context.after(() => scheduler.stop());
@@ -61,7 +61,7 @@ describe('the scheduler of snapshots', () => {
       context.mock.timers.tick(1000);
       await setImmediate();
     };
-    return { commit, limit: limit.mock, order: order.mock, troubles: around.troubles };
+    return { commit, limit: limit.mock, order: order.mock, alarms: around.alarms };
   }
 
   test('takes the first one early for commands, but not for bodies', async (context) => {
@@ -77,12 +77,12 @@ describe('the scheduler of snapshots', () => {
     ['bodies', 32],
   ] as const)
     test(`slows down ${kind} beyond ${freeBounds} times the bound of the log`, async (context) => {
-      const { commit, limit, troubles } = lead(context);
+      const { commit, limit, alarms } = lead(context);
       await commit('commands', BOUND / 4);
       await commit(kind, freeBounds * BOUND);
       assert.equal(limit.callCount(), 0);
       await commit(kind, BOUND);
       assert.notEqual(limit.callCount(), 0);
-      assert.equal(troubles.list()[0]?.code, 'slowed-writes');
+      assert.equal(alarms.list()[0]?.code, 'slowed-writes');
     });
 });

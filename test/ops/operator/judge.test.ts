@@ -8,7 +8,7 @@ import { FAILED_REQUEST } from '../../../src/apps/streams/http/calls.ts';
 import { ENDING_HTTP_CERTIFICATE } from '../../../src/apps/streams/http/port.ts';
 import { rollbackStatus } from '../../../src/apps/typed/rollback/service.ts';
 import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
-import { FAILED_SERVICE, SERVER_TROUBLES } from '../../../src/base/troubles/kinds.ts';
+import { FAILED_SERVICE, SERVER_ALARMS } from '../../../src/base/alarms/kinds.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
 import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
@@ -158,7 +158,7 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a scribe that lacks only the newest entries': {
     w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
   },
-  'troubles that are malformed': { b: { troubles: [null, { code: 1 }] as never }, w2: { troubles: 7 as never } },
+  'alarms that are malformed': { b: { alarms: [null, { code: 1 }] as never }, w2: { alarms: 7 as never } },
   'a snapshot that is just being made': { w1: bounded, scribes: logsOf(12, 12, 12) },
   'one long log among short ones': { w1: bounded, scribes: logsOf(1, 90, 1) },
   'the failed snapshot of a former leader': { w2: { snapshots: { lastError: 'X', failures: 1, logBytes: 1 } } },
@@ -188,7 +188,7 @@ const SOUND_SERVICES = {
 };
 /** What is reported to a server's list, and needs no rule. */
 const REPORTED = [
-  ...SERVER_TROUBLES,
+  ...SERVER_ALARMS,
   ACCEPTED_DIFFERENCE,
   ENDING_HTTP_CERTIFICATE,
   FAILED_REQUEST,
@@ -489,8 +489,8 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ...REPORTED.map(
     (kind) =>
       [
-        `the trouble ${kind.code}`,
-        { b: { troubles: [{ ...kind, what: 'it' }] } },
+        `the alarm ${kind.code}`,
+        { b: { alarms: [{ ...kind, what: 'it' }] } },
         kind.code,
         kind.scope === 'cluster' ? 'the cluster' : 'scribe b',
         /it/,
@@ -590,7 +590,7 @@ const PROBLEMS = new Map([
     noSpace: true,
     shortage: 'NO_SPACE',
     state: 'failed',
-    troubles: [FAILING],
+    alarms: [FAILING],
   }),
   ...each('ScrubFigures', (scrub) => archiving({ scrub } as never), { damaged: 1, lostPacks: 1, missing: 1 }),
   ...each('SnapshotsStatus', (it) => ({ w1: { snapshots: { ...LEADER.snapshots, ...it } } }), { lastError: 'x' }),
@@ -608,7 +608,7 @@ const PROBLEMS = new Map([
     memory: { share: 1, limitBytes: 1 },
     missing: { index: 1, term: 1, knownBy: 'a' },
     notReady: 'x',
-    troubles: [FAILING],
+    alarms: [FAILING],
   }),
 ]);
 
@@ -638,11 +638,11 @@ describe('the judge', () => {
     assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
   });
 
-  test('lets `check` keep sight of a trouble that gets worse, or comes and goes, and pass over a restart', () => {
+  test('lets `check` keep sight of an alarm that gets worse, or comes and goes, and pass over a restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
       lastingOf(polls.map((planted) => judge(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
     const failing = (lagMillis: number) => ({
-      w1: { ...archiving({ lagMillis }).w1, troubles: [{ ...FAILING_ARCHIVE, what: 'archiving fails' }] },
+      w1: { ...archiving({ lagMillis }).w1, alarms: [{ ...FAILING_ARCHIVE, what: 'archiving fails' }] },
     });
     assert.deepEqual(lasting(failing(9000), failing(11_000)), ['failing-archive']);
     const [low, full] = [{ b: { freeBytes: 1 } }, { b: { noSpace: true, shortage: 'NO_SPACE' } }] as const;
@@ -694,8 +694,8 @@ describe('the judge', () => {
     );
   });
 
-  test('says the same as docs/reference/check.md', () => {
-    const told = listItemsOf('check.md').map(({ heading, item }) => {
+  test('says the same as docs/reference/alarms.md', () => {
+    const told = listItemsOf('alarms.md').map(({ heading, item }) => {
       const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
       return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
     });

@@ -32,7 +32,7 @@ const FIGURES: Readonly<Record<string, string>> = {
     settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
-/** These only tell more of a problem, or tell it a few seconds earlier. The finding comes from another field, or from a trouble. */
+/** These only tell more of a problem, or tell it a few seconds earlier. The finding comes from another field, or from an alarm. */
 export const DETAILS: Readonly<Record<string, string>> = {
   'ArchiveProgress.lastError': 'failing-archive',
   'ArchiveStatus.isReachable': 'unreachable-archive',

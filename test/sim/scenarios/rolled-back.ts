@@ -45,7 +45,9 @@ function play(world: World): number {
   const lost = promised - (old.disk.image.tip?.lastIndex ?? 0);
   const steady = leader.core.role === 'leader' && leader.core.term === term;
   demand(steady, 'leader-changes-after-heal', () => `${leader.site} is ${leader.core.role} of ${leader.core.term}`);
-  const told = leader.alarms.some((alarm) => alarm.kind === 'disk-went-back' && alarm.storageUuid === old.storageUuid);
+  const told = leader.anomalies.some(
+    (anomaly) => anomaly.kind === 'disk-went-back' && anomaly.storageUuid === old.storageUuid,
+  );
   demand(told || lost <= 0, 'rolled-back-disk-unnoticed', () => `${old.scribeId} lost ${lost} entries`);
   clients.stop();
   pass(world, 1500);

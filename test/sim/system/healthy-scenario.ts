@@ -23,7 +23,7 @@ export async function healthy(world: World): Promise<void> {
   await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
   await witness.rest();
   await world.sleep(15_000);
-  // Each trouble is logged when it begins, so this sees those too that have ended.
+  // Each alarm is logged when it begins, so this sees those too that have ended.
   const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.findings())];
   demand(alarms.length === 0, 'false-alarm', () => alarms.join('\n'));
 }

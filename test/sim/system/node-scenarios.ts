@@ -179,8 +179,8 @@ export async function mislistedNode(world: World): Promise<void> {
     cluster.kill(node);
     cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf) });
   };
-  const demandTrouble = async (role: 'scribe' | 'worker', code: string): Promise<void> => {
-    const isTold = () => cluster.serversOf(a)?.[role]?.summary.troubles.some((one) => one.code === code) === true;
+  const demandAlarm = async (role: 'scribe' | 'worker', code: string): Promise<void> => {
+    const isTold = () => cluster.serversOf(a)?.[role]?.summary.alarms.some((one) => one.code === code) === true;
     demand(await world.until(30_000, isTold), 'mistake-unnoticed', () => `no ${code}`);
   };
   // It begins at the address that `c` has later, and keeps the id of that.
@@ -194,11 +194,11 @@ export async function mislistedNode(world: World): Promise<void> {
   await witness.demandWrites(5, PROGRESS);
   await world.sleep(3000);
   restart(a, b);
-  await demandTrouble('worker', 'absent-peer');
+  await demandAlarm('worker', 'absent-peer');
   await witness.demandWrites(5, PROGRESS);
   restart(a);
   restart(b, a);
-  await demandTrouble('scribe', 'unlisted-member');
+  await demandAlarm('scribe', 'unlisted-member');
 
   cluster.kill(b);
   restart(a);

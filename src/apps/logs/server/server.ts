@@ -71,7 +71,7 @@ export class LogServer implements BuiltInService {
     this.#summary = new LogSummary(
       host.readApplied,
       [groupSummary(host.readApplied), () => storageFigures(host)],
-      host.troubles,
+      host.alarms,
     );
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
     this.#notifier = new ChangeNotifier(host, this.#waiters);

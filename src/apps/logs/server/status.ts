@@ -91,7 +91,7 @@ const checkGroups = (groups: readonly GroupFigures[] = []): readonly ServiceFind
   },
 ];
 
-/** All workers have the same state, so only the one that `leads` reports its troubles. */
+/** All workers have the same state, so only the one that `leads` reports its alarms. */
 export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
   figures: logs,
   findings: [

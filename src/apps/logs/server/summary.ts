@@ -3,9 +3,9 @@
  * changed, and the next slice of all. It stops when it has seen every log since the last change.
  */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { type Clock, idleClock } from '../../../base/clock.ts';
-import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import { GROUP_QUERY, LAGGING } from '../format/groups.ts';
 import {
   decodeCatalog,
@@ -30,7 +30,7 @@ export class LogSummary {
   #status: LogsStatus = { count: 0, bytes: 0, largest: [], busiest: [] };
   readonly #ask: Ask;
   readonly #parts: readonly SummaryPart[];
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   /** Every `stride`th list of changed logs since the last refresh. */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
@@ -46,12 +46,12 @@ export class LogSummary {
   constructor(
     ask: Ask,
     parts: readonly SummaryPart[],
-    troubles: Troubles,
+    alarms: Alarms,
     clock: Pick<Clock, 'now' | 'setTimer'> = idleClock,
   ) {
     this.#ask = ask;
     this.#parts = parts;
-    this.#troubles = troubles;
+    this.#alarms = alarms;
     this.#clock = clock;
     this.#schedule(0);
   }
@@ -79,7 +79,7 @@ export class LogSummary {
   #schedule(millis: number): void {
     if (this.#isStopped) return;
     this.#cancel = this.#clock.setTimer(millis, async () => {
-      const refreshed = this.#troubles.attempt(FAILING_JOB, 'it cannot measure the named logs', () => this.#refresh());
+      const refreshed = this.#alarms.attempt(FAILING_JOB, 'it cannot measure the named logs', () => this.#refresh());
       const hasFailed = await refreshed.then(
         () => false,
         () => true,

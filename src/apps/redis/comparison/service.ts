@@ -4,10 +4,10 @@
  * worker starts again from it. See docs/decisions/0040-redis-engine.md.
  */
 
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
@@ -49,7 +49,7 @@ export class Comparison implements BuiltInService {
     this.#worker = worker;
     this.#host = host;
     this.#counts = counts;
-    this.#polls = periodicJob(worker.troubles, 'it cannot keep the engines equal', POLL_MILLIS, () => this.#poll());
+    this.#polls = periodicJob(worker.alarms, 'it cannot keep the engines equal', POLL_MILLIS, () => this.#poll());
   }
 
   status(): ServiceStatus {
@@ -70,7 +70,7 @@ export class Comparison implements BuiltInService {
     const leads = this.#worker.isLeader();
     if (difference !== null && !this.#isCounted) this.#counts.differences += 1;
     this.#isCounted = difference !== null;
-    if (others.length === 0) this.#worker.troubles.clear(FAILING_JOB, NOT_COMPARED);
+    if (others.length === 0) this.#worker.alarms.clear(FAILING_JOB, NOT_COMPARED);
     if (difference === null || !leads) this.#transfers = 0;
     if (difference !== null)
       await (leads
@@ -93,7 +93,7 @@ export class Comparison implements BuiltInService {
     if (comparing === null) return;
     this.#comparingIn = term;
     this.#compared = states;
-    void this.#worker.troubles
+    void this.#worker.alarms
       .attempt(FAILING_JOB, NOT_COMPARED, () => comparing)
       .then(
         () => {
@@ -124,7 +124,7 @@ export class Comparison implements BuiltInService {
     const right = others.find((other) => redisIn(other)?.contents?.difference === null);
     if (right !== undefined && (await this.#worker.transferLeadership(right.incarnation))) return;
     if (++this.#transfers < TRANSFER_ATTEMPTS || !this.#worker.isLeader()) return;
-    this.#worker.troubles.report(
+    this.#worker.alarms.raise(
       ACCEPTED_DIFFERENCE,
       "this engine differs from the last leader's, and no other can lead; its state counts now",
       { forMillis: SHOWN_MILLIS },

@@ -1,7 +1,7 @@
 /** The open requests to a handler, at a port or in an application's server: bounds them, drops slow clients, and stops in order. */
 
-import { FULL_PORT } from '../../../base/troubles/kinds.ts';
-import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
+import { FULL_PORT } from '../../../base/alarms/kinds.ts';
 import { counter, gauge, type ServiceMetric } from '../../../net/status/services.ts';
 import { type Admitted, busy, Refusal } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
@@ -9,7 +9,7 @@ import type { Exchange, Handler } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
 import type { RequestHead, Responder } from './listener.ts';
 
-export const FAILED_REQUEST: TroubleKind = {
+export const FAILED_REQUEST: AlarmKind = {
   code: 'failed-request',
   severity: 'warning',
   costs: 'its client has got the status 500, or lost its stream',
@@ -29,7 +29,7 @@ export class Calls implements CallHost {
   readonly handler: Handler;
   isStopping = false;
   bufferedBytes = 0;
-  readonly #troubles: Pick<Troubles, 'report'>;
+  readonly #alarms: Pick<Alarms, 'raise'>;
   /** The oldest first. */
   readonly #calls = new Set<Call>();
   readonly #waiting = new Set<Call>();
@@ -37,11 +37,11 @@ export class Calls implements CallHost {
   #dropped = 0;
   #onIdle: (() => void) | null = null;
 
-  constructor(via: Exchange['via'], limits: HttpLimits, handler: Handler, troubles: Pick<Troubles, 'report'>) {
+  constructor(via: Exchange['via'], limits: HttpLimits, handler: Handler, alarms: Pick<Alarms, 'raise'>) {
     this.via = via;
     this.limits = limits;
     this.handler = handler;
-    this.#troubles = troubles;
+    this.#alarms = alarms;
   }
 
   [Symbol.iterator](): Iterator<Call> {
@@ -78,7 +78,7 @@ export class Calls implements CallHost {
   }
 
   failed(cause: string): void {
-    this.#troubles.report(FAILED_REQUEST, 'an HTTP request failed', { cause, forMillis: SHOWN_MILLIS });
+    this.#alarms.raise(FAILED_REQUEST, 'an HTTP request failed', { cause, forMillis: SHOWN_MILLIS });
   }
 
   ended(call: Call): void {
@@ -94,7 +94,7 @@ export class Calls implements CallHost {
   }
 
   reportFull(key: string): void {
-    this.#troubles.report(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
+    this.#alarms.raise(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
   }
 
   /** To be called at each tick of the limits. */

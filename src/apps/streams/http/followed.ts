@@ -1,8 +1,9 @@
 /** Hot reloading: a value that is read from files, and again when they change. */
+
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { UNUSABLE_FILE } from '../../../base/alarms/kinds.ts';
 import { followFiles, timesOf } from '../../../base/follow-files.ts';
 import type { Logger } from '../../../base/log.ts';
-import { UNUSABLE_FILE } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 
 export interface Followed<T> {
   /** From the last files that could be used. */
@@ -13,19 +14,19 @@ export interface Followed<T> {
 
 export interface Reporting {
   readonly log: Logger;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
 }
 
-/** Rejects if `read` does so the first time. A later failure is a trouble, which calls the files `name`. */
+/** Rejects if `read` does so the first time. A later failure is an alarm, which calls the files `name`. */
 export async function follow<T>(
   name: string,
   paths: readonly string[],
   read: () => Promise<T>,
-  { log, troubles }: Reporting,
+  { log, alarms }: Reporting,
 ): Promise<Followed<T>> {
   const seen = await timesOf(paths);
   const readAgain = async (): Promise<void> => {
-    followed.value = await troubles.attempt(UNUSABLE_FILE, `the changed ${name} of its HTTP port is not used`, read);
+    followed.value = await alarms.attempt(UNUSABLE_FILE, `the changed ${name} of its HTTP port is not used`, read);
     log.info({ paths }, 'the HTTP port has read its files again');
     followed.onChange?.();
   };

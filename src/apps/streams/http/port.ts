@@ -4,10 +4,10 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
+import { UNUSABLE_FILE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { UNUSABLE_FILE } from '../../../base/troubles/kinds.ts';
-import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
 import { addressOf, isLoopback } from '../../../net/address.ts';
 import { descriptorBudget } from '../../../net/descriptor-budget.ts';
 import { chooseUws, type TransportChoice } from '../../../net/links/transport/select.ts';
@@ -31,7 +31,7 @@ export interface HttpPortOptions extends ProtectionOptions {
   readonly limits?: Partial<HttpLimits>;
 }
 
-export const ENDING_HTTP_CERTIFICATE: TroubleKind = {
+export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
   code: 'ending-http-certificate',
   severity: 'warning',
   costs: 'when it has ended, HTTP clients cannot connect',
@@ -43,7 +43,7 @@ const ENDING_SHARE = 1 / 10;
 
 export class HttpPort {
   readonly limits: HttpLimits;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   readonly #ending: AbortController;
   readonly #host: string;
   readonly #protection: Protection;
@@ -54,15 +54,15 @@ export class HttpPort {
   #closed: Promise<void> | null = null;
 
   private constructor(
-    { host, troubles, limits }: HttpPortOptions,
+    { host, alarms, limits }: HttpPortOptions,
     protection: Protection,
     handler: Handler,
     ending: AbortController,
   ) {
     const wanted = { ...HTTP_LIMITS, ...limits };
     this.limits = { ...wanted, connections: descriptorBudget('protocol', wanted.connections) };
-    this.#calls = new Calls(protection.certificate === null ? 'http' : 'https', this.limits, handler, troubles);
-    this.#troubles = troubles;
+    this.#calls = new Calls(protection.certificate === null ? 'http' : 'https', this.limits, handler, alarms);
+    this.#alarms = alarms;
     this.#ending = ending;
     this.#host = host;
     this.#protection = protection;
@@ -73,7 +73,7 @@ export class HttpPort {
   /** Closes the handler when it closes, or fails to open. Rejects with PORT_IN_USE, BAD_OPTION or BAD_CERTIFICATE. */
   static async open(given: HttpPortOptions, handler: Handler): Promise<HttpPort> {
     const ending = new AbortController();
-    const options = { ...given, troubles: given.troubles.until(ending.signal) };
+    const options = { ...given, alarms: given.alarms.until(ending.signal) };
     let protection: Protection | undefined;
     try {
       protection = await openProtection(options);
@@ -119,7 +119,7 @@ export class HttpPort {
       library: this.#listener.library,
       hasTls: certificate !== null,
       hasTokens: tokens !== null,
-      problem: this.#troubles.list(UNUSABLE_FILE)[0]?.detail ?? null,
+      problem: this.#alarms.list(UNUSABLE_FILE)[0]?.detail ?? null,
       connections: this.#listener.connections,
       maxConnections: this.limits.connections,
       ...this.#calls.status(),
@@ -131,9 +131,9 @@ export class HttpPort {
     if (this.#listener.connections >= this.limits.connections) this.#calls.reportFull('connections');
     const ending = this.#protection.certificate?.value.ending;
     if (ending === undefined) return;
-    if (systemClock.wallMillis() < ending.fromMillis) this.#troubles.clear(ENDING_HTTP_CERTIFICATE, this.address);
+    if (systemClock.wallMillis() < ending.fromMillis) this.#alarms.clear(ENDING_HTTP_CERTIFICATE, this.address);
     else
-      this.#troubles.report(ENDING_HTTP_CERTIFICATE, `the certificate of its HTTP port ends on ${ending.date}`, {
+      this.#alarms.raise(ENDING_HTTP_CERTIFICATE, `the certificate of its HTTP port ends on ${ending.date}`, {
         key: this.address,
       });
   }
@@ -172,7 +172,7 @@ interface ProtectionOptions extends Reporting {
 }
 
 interface Certificate extends SecureContextOptions {
-  /** When it ends, and from when on that is a trouble. Absent for the worker's own, which is judged with the worker. */
+  /** When it ends, and from when on that is an alarm. Absent for the worker's own, which is judged with the worker. */
   readonly ending?: { readonly date: string; readonly fromMillis: number };
 }
 

@@ -65,14 +65,14 @@ function describe({ pending, nextMillis, unresolved, lastFailure }: TimersStatus
 }
 
 function tileOf({ pending, unresolved, lateMillis }: TimersStatus): StatusTile {
-  const troubles = [
+  const notes = [
     ...(unresolved === undefined ? [] : [`${formatCount(unresolved)} failed`]),
     ...(lateMillis < LATE_MILLIS ? [] : [`late by ${formatSpan(lateMillis)}`]),
   ];
   return {
     label: 'Pending timers',
     value: formatCount(pending),
-    note: troubles.join(', ') || 'none is failing or late',
-    health: troubles.length === 0 ? 'good' : 'warning',
+    note: notes.join(', ') || 'none is failing or late',
+    health: notes.length === 0 ? 'good' : 'warning',
   };
 }

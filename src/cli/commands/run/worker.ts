@@ -6,9 +6,9 @@ import type { RespServer } from '../../../apps/kv/server.ts';
 import type { RedisEngine } from '../../../apps/redis/engine.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { WorkerPlace, WorkerRole } from '../../../embed/by-peers.ts';
 import { addressOf, hostAndPort, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
@@ -208,7 +208,7 @@ function followFile(
     scribes = contactsOf(file);
     node.setScribeAddresses(scribes);
   };
-  return periodicJob(node.troubles, 'it cannot look for the scribes in its cluster file', READ_AGAIN_MILLIS, poll);
+  return periodicJob(node.alarms, 'it cannot look for the scribes in its cluster file', READ_AGAIN_MILLIS, poll);
 }
 
 export const worker = defineCommand({
@@ -342,7 +342,7 @@ export async function runWorker(
         certificate: settings.httpCertificate,
         transport: settings.transport,
         service: node,
-        troubles: node.troubles,
+        alarms: node.alarms,
         log,
       }),
       stop,

@@ -1,10 +1,10 @@
 /** Decides which packs a scribe takes, and when it deletes those that are dead or cold. */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
@@ -27,7 +27,7 @@ const SHARE_WITHOUT_TIERING = 0.9;
 export interface KeeperOptions {
   readonly files: BlobFiles;
   readonly log: Logger;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   readonly archive: Unarchived;
   /** Throws on a disk that must store nothing. */
   checkMember(): void;
@@ -315,12 +315,12 @@ export class PackKeeper {
   }
 
   #prune(): void {
-    const [{ troubles }, key] = [this.#options, 'packs could not be deleted'];
+    const [{ alarms }, key] = [this.#options, 'packs could not be deleted'];
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
       .then(
-        () => troubles.clear(FAILING_JOB, key),
-        (cause: unknown) => troubles.report(FAILING_JOB, key, { key, cause }),
+        () => alarms.clear(FAILING_JOB, key),
+        (cause: unknown) => alarms.raise(FAILING_JOB, key, { key, cause }),
       );
   }
 

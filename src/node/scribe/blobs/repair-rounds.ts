@@ -1,9 +1,9 @@
 /** Schedules the rounds in which a scribe fetches from its peers what it lacks: soon after a sign of need, and else ever more rarely. */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { FAILING_REPAIR } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { FAILING_REPAIR } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Piece } from '../../../wire/blob.ts';
 
 /** The peers may need a moment to make durable what this scribe has missed. */
@@ -23,16 +23,16 @@ export class RepairRounds {
   readonly #stopping = new AbortController();
   readonly signal: AbortSignal = this.#stopping.signal;
   readonly #round: Round;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   #pauseMillis = SOON_MILLIS;
   #retryAt = 0;
   #isRunning = false;
   #hasFailed = false;
   #cancel = (): void => {};
 
-  constructor(troubles: Troubles, round: Round) {
+  constructor(alarms: Alarms, round: Round) {
     this.#round = round;
-    this.#troubles = troubles.until(this.signal);
+    this.#alarms = alarms.until(this.signal);
     this.#later();
   }
 
@@ -74,12 +74,12 @@ export class RepairRounds {
       const [error] = await this.#round().catch((failure: unknown) => [failure]);
       this.#isRunning = false;
       const now = systemClock.now();
-      if (error === undefined) this.#troubles.clear(FAILING_REPAIR);
+      if (error === undefined) this.#alarms.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
         // A first failure may be a race with a newer snapshot or catalog, so the next round decides.
         if (this.#hasFailed)
-          this.#troubles.report(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
+          this.#alarms.raise(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
         else this.#pauseMillis = SOON_MILLIS;
       }
       this.#hasFailed = error !== undefined;

@@ -3,11 +3,11 @@
  * and then, to find damage before the last good copy has some too. It needs no leader.
  */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
 import { type FoundPack, findPacks, listPacks, newestCatalog, type PackList } from '../../../net/rpc/packs.ts';
@@ -43,7 +43,7 @@ const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instance
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly access: Access;
   readonly log: Logger;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   /** Addresses of the other scribes; null while this disk may store nothing. */
   peers(): readonly string[] | null;
   /** So many of them, with this scribe if it votes, include one of each quorum. */
@@ -77,9 +77,9 @@ export class BlobRepair {
   #cancelScrub = (): void => {};
 
   constructor(store: RepairParts) {
-    const { access, troubles, peers, isJoining } = store.options;
+    const { access, alarms, peers, isJoining } = store.options;
     this.#store = store;
-    this.rounds = new RepairRounds(troubles, async () => {
+    this.rounds = new RepairRounds(alarms, async () => {
       const addresses = peers();
       if (addresses === null) return [];
       const mending = withPeers(access, addresses, this.rounds.signal, (links) => this.#mend(links));
@@ -258,14 +258,14 @@ export class BlobRepair {
       // Damage is reported through `onDamage`, and a blob may be deleted at any time.
       if (['CORRUPT', 'RANGE_GONE', 'CLOSED'].includes(codeOf(cause))) return;
       hasFailed = true;
-      options.troubles.report(FAILING_JOB, key, { key, cause });
+      options.alarms.raise(FAILING_JOB, key, { key, cause });
     };
     for (const { id } of [...labels.all, ...packs.slice(first), ...packs.slice(0, first)]) {
       await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(failed);
       if (this.rounds.signal.aborted) return;
     }
     await files.folder.scrub(this.rounds.signal).catch(failed);
-    if (!hasFailed) options.troubles.clear(FAILING_JOB, key);
+    if (!hasFailed) options.alarms.clear(FAILING_JOB, key);
     if (this.rounds.signal.aborted) return;
     const passMillis = Math.min(maxMillis, systemClock.now() - since);
     const pause = Math.min(MAX_SCRUB_PAUSE_MILLIS, MIN_SCRUB_PAUSE_MILLIS + 100 * passMillis);

@@ -1,10 +1,10 @@
 /** The blob store of a running scribe: puts its parts together, and compacts kept segments. */
 
+import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/troubles/kinds.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { IncompleteObject, ScribeStatus } from '../../../net/status/status.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
@@ -51,7 +51,7 @@ export class BlobStore {
   #compacting: Promise<void> = Promise.resolve();
 
   constructor(options: BlobStoreOptions) {
-    const { labels, journal, log, troubles } = options;
+    const { labels, journal, log, alarms } = options;
     const { files } = labels;
     const checkMember = (): void => {
       if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
@@ -73,14 +73,14 @@ export class BlobStore {
     this.reads = new RangeReads(files, this.scanner);
     this.repair = new BlobRepair(this);
     this.#compaction = periodicJob(
-      troubles,
+      alarms,
       'it cannot tidy its segments',
       COMPACTION_MILLIS,
       () => (this.#compacting = this.#tidy()),
     );
     labels.onLeftOver = (cause) => {
       const key = 'the files of an old snapshot or bundle stay until its next start';
-      troubles.report(FAILING_JOB, key, { key, cause, forMillis: NOTABLE_MILLIS });
+      alarms.raise(FAILING_JOB, key, { key, cause, forMillis: NOTABLE_MILLIS });
     };
     files.onDamage = (id, why) => {
       log.error({ id, why }, 'a blob is damaged on this disk; it is asked of the other scribes');
@@ -101,7 +101,7 @@ export class BlobStore {
   status(): Pick<ScribeStatus, 'objects' | 'packs'> {
     const { files, labels, repair } = this;
     const { packs } = files;
-    const lastError = this.options.troubles.list(FAILING_REPAIR)[0]?.detail ?? null;
+    const lastError = this.options.alarms.list(FAILING_REPAIR)[0]?.detail ?? null;
     const damaged = labels.all
       .filter((object) => !labels.isWhole(object))
       .map(({ id, snapshot }) => incomplete(id, snapshot));
@@ -146,12 +146,10 @@ export class BlobStore {
 
   /** Each step is tried even if the other fails, for which it may make room. */
   async #tidy(): Promise<void> {
-    const { troubles } = this.options;
+    const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
     for (const [verb, step] of Object.entries(steps))
-      await troubles
-        .attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have bodies`, step)
-        .catch(() => {});
+      await alarms.attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have bodies`, step).catch(() => {});
   }
 
   /** Gives the packs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */

@@ -1,8 +1,8 @@
 /** The two ways past a poison entry: an operator has it skipped, or another worker's snapshot covers it. */
 
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import { scribeStatus } from '../../../net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -25,9 +25,7 @@ export class PoisonWatch {
   constructor(worker: RunningWorker) {
     this.#worker = worker;
     const millis = worker.options.poison.divergence === null ? POLL_MILLIS : DIVERGED_POLL_MILLIS;
-    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether an entry is skipped', millis, () =>
-      this.#poll(),
-    );
+    this.#polls = periodicJob(worker.alarms, 'it cannot tell whether an entry is skipped', millis, () => this.#poll());
   }
 
   stop(): void {

@@ -3,12 +3,12 @@
  * were started with. It must never order code that has not taken over a copy of the state, unless an operator does.
  */
 
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { FAILING_JOB } from '../../../base/troubles/kinds.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { MachineCode, Swap } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
@@ -64,7 +64,7 @@ export class Deploys {
     this.#services = services;
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#polls = periodicJob(worker.troubles, 'it cannot tell whether code is to be deployed', POLL_MILLIS, () =>
+    this.#polls = periodicJob(worker.alarms, 'it cannot tell whether code is to be deployed', POLL_MILLIS, () =>
       this.#poll(),
     );
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
@@ -152,12 +152,12 @@ export class Deploys {
 
   /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
   async #keepStored(): Promise<void> {
-    const { host, troubles } = this.#worker;
+    const { host, alarms } = this.#worker;
     const failure = 'it cannot store the running code on the scribes';
-    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge) return troubles.clear(FAILING_JOB, failure);
+    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge) return alarms.clear(FAILING_JOB, failure);
     if (systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
-    await troubles.attempt(FAILING_JOB, failure, () => this.#store(host.code)).catch(() => {});
+    await alarms.attempt(FAILING_JOB, failure, () => this.#store(host.code)).catch(() => {});
   }
 
   #keyOf({ hash }: MachineCode): string {

@@ -3,12 +3,12 @@
  * have removed data, and lets another worker lead if that one has more room.
  */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Incarnation } from '../../../core/types.ts';
 import type { Peers } from '../../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
@@ -25,7 +25,7 @@ const HEADROOM = 1 / 2;
 export interface MemoryWatchOptions {
   readonly peers: Peers;
   readonly log: Logger;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
@@ -41,7 +41,7 @@ export class MemoryWatch {
 
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
-    this.#polls = periodicJob(options.troubles, 'it cannot watch its memory', POLL_MILLIS, () => this.#poll());
+    this.#polls = periodicJob(options.alarms, 'it cannot watch its memory', POLL_MILLIS, () => this.#poll());
   }
 
   stop(): void {

@@ -1,10 +1,10 @@
 /** Sets the log's clock by what the scribes tell of theirs, and reports when the two are apart. */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { WRONG_LOG_TIME } from '../../../base/alarms/kinds.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { type LoggedClock, MAX_DELAY_MILLIS } from '../../../base/logged-clock.ts';
-import { WRONG_LOG_TIME } from '../../../base/troubles/kinds.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { WorkerEffects } from '../../../core/effects.ts';
 import { type PeerKey, scribeKey } from '../../../core/messages.ts';
 import { timeBoundsOf } from '../../../core/quorum.ts';
@@ -13,15 +13,15 @@ import type { DriverObserver, WorkerDriver } from '../driver.ts';
 export class ScribeClocks implements DriverObserver {
   readonly #clock: Clock;
   readonly #logged: LoggedClock;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   /** For each linked scribe, its time of day less `Clock.now`. */
   readonly #offsets = new Map<PeerKey, number>();
   #core: WorkerDriver['core'] | null = null;
 
-  constructor(clock: Clock, logged: LoggedClock, troubles: Troubles) {
+  constructor(clock: Clock, logged: LoggedClock, alarms: Alarms) {
     this.#clock = clock;
     this.#logged = logged;
-    this.#troubles = troubles;
+    this.#alarms = alarms;
   }
 
   /** Until now it was not known which scribes vote. */
@@ -48,7 +48,7 @@ export class ScribeClocks implements DriverObserver {
 
   stopped(): void {
     this.#core = null;
-    this.#troubles.clear(WRONG_LOG_TIME);
+    this.#alarms.clear(WRONG_LOG_TIME);
   }
 
   #decide(): void {
@@ -60,8 +60,8 @@ export class ScribeClocks implements DriverObserver {
     });
     this.#logged.bound(bounds);
     const ahead = this.#logged.now() - (Number.isFinite(bounds.latest) ? bounds.latest : own);
-    if (this.#core.role !== 'leader' || Math.abs(ahead) <= MAX_DELAY_MILLIS) this.#troubles.clear(WRONG_LOG_TIME);
-    else this.#troubles.report(WRONG_LOG_TIME, describe(ahead));
+    if (this.#core.role !== 'leader' || Math.abs(ahead) <= MAX_DELAY_MILLIS) this.#alarms.clear(WRONG_LOG_TIME);
+    else this.#alarms.raise(WRONG_LOG_TIME, describe(ahead));
   }
 }
 

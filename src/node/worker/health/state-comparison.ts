@@ -3,10 +3,10 @@
  * differs. It stops nobody, and also covers the state machines of this package, which log no checkpoints.
  */
 
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
-import type { Troubles } from '../../../base/troubles/troubles.ts';
 import type { Incarnation, Index, StateDigest } from '../../../core/types.ts';
 import type { Peers } from '../../../net/rpc/peers.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
@@ -18,7 +18,7 @@ export interface StateComparisonOptions {
   readonly peers: Peers;
   readonly workerId: string;
   readonly log: Logger;
-  readonly troubles: Troubles;
+  readonly alarms: Alarms;
   digests(): readonly StateDigest[];
   applied(): Index;
   /** Adds a checkpoint of the present state to `digests`. */
@@ -38,7 +38,7 @@ export class StateComparison {
 
   constructor(options: StateComparisonOptions) {
     this.#options = options;
-    this.#polls = periodicJob(options.troubles, 'it cannot compare the states of the workers', POLL_MILLIS, () =>
+    this.#polls = periodicJob(options.alarms, 'it cannot compare the states of the workers', POLL_MILLIS, () =>
       this.#poll(),
     );
   }

@@ -1,11 +1,11 @@
 /** Puts together what `status` shows of a worker. Changes nothing. */
 import { basename } from 'node:path';
-import type { Trouble } from '../../../base/troubles/troubles.ts';
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
 import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import { type ServicesStatus, servicesStatus, troublesOf } from '../../../net/status/services.ts';
+import { alarmsOf, type ServicesStatus, servicesStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
 import type { WorkerDriver } from '../driver.ts';
@@ -41,7 +41,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
-    troubles: allTroubles(options, services),
+    alarms: allAlarms(options, services),
     memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.host.isNamed === true ? current.host.digests : [],
@@ -77,23 +77,23 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   };
 }
 
-type TroubleSources = Pick<WorkerIncarnationOptions, 'troubles' | 'access'>;
+type AlarmSources = Pick<WorkerIncarnationOptions, 'alarms' | 'access'>;
 
-const allTroubles = ({ troubles, access }: TroubleSources, services: ServicesStatus): readonly Trouble[] => [
-  ...troubles.list(),
-  ...troublesOf(services),
-  ...(access.security?.credentials?.troubles ?? []),
+const allAlarms = ({ alarms, access }: AlarmSources, services: ServicesStatus): readonly Alarm[] => [
+  ...alarms.list(),
+  ...alarmsOf(services),
+  ...(access.security?.credentials?.alarms ?? []),
 ];
 
 /** The part of the status that is cheap enough to be read at every change. */
-export function summaryOf(sources: TroubleSources, current: Incarnation | null) {
+export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
   const driver = current?.driver?.isStopped === false ? current.driver : null;
   return {
     clusterView: driver?.clusterView,
     /** Whether it has applied all that earlier leaders have committed. */
     isCurrent: driver !== null && driver.appliedTerm === driver.core.term,
     configuration: driver?.core.configuration.configuration,
-    troubles: allTroubles(sources, servicesStatus(current?.jobs?.services.statuses() ?? [])),
+    alarms: allAlarms(sources, servicesStatus(current?.jobs?.services.statuses() ?? [])),
   };
 }
 

@@ -1,8 +1,8 @@
 /** Tells `LeaderZone` how the other workers are, and transfers leadership when it says so. */
 
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import { isVoteQuorum } from '../../../core/quorum.ts';
 import { LeaderZone, type Successor } from '../../../core/worker/leader-zone.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
@@ -14,7 +14,7 @@ import type { RunningWorker } from '../running-worker.ts';
 const POLL_MILLIS = 1000;
 
 export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
-  const { options, driver, peers, followers, troubles } = worker;
+  const { options, driver, peers, followers, alarms } = worker;
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
   const successor = (it: WorkerStatus): Successor => ({
@@ -35,5 +35,5 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
     log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
     await worker.transferLeadership(chosen);
   };
-  return periodicJob(troubles, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
+  return periodicJob(alarms, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
 }

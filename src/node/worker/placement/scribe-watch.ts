@@ -3,9 +3,9 @@
  * `Replacement` how scribes and spares are, and requests the changes that it decides on.
  */
 
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isVoter, membersOf } from '../../../core/quorum.ts';
@@ -46,9 +46,7 @@ export class ScribeWatch {
     this.#addresses = [...new Set(spares)];
     this.#afterMillis = replaceAfterMillis;
     this.#replacement = new Replacement(replaceAfterMillis);
-    this.#task = periodicJob(worker.troubles, 'it cannot watch the scribes and spares', POLL_MILLIS, () =>
-      this.#poll(),
-    );
+    this.#task = periodicJob(worker.alarms, 'it cannot watch the scribes and spares', POLL_MILLIS, () => this.#poll());
   }
 
   get status(): Pick<WorkerStatus, 'scribeZones' | 'spares'> {

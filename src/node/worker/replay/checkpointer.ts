@@ -2,8 +2,9 @@
  * While this worker leads, logs checkpoints of what it has answered, and passes the lead on so that no other version of Node.js
  * has to compute those answers unchecked. Only a change of the state leads to a checkpoint, so an idle log comes to rest.
  */
+
+import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
-import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/troubles/kinds.ts';
 import type { Incarnation, Index, ReplayNote } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { encodeNoteBatch } from '../../../wire/batch/batch.ts';
@@ -65,7 +66,7 @@ export class Checkpointer implements DriverObserver {
   applied(): void {
     if (this.#cancelTimer !== null || !this.#isInCharge || !this.#isDue) return;
     this.#cancelTimer = systemClock.setTimer(this.#guard.followsOtherVersion ? 0 : CHECKPOINT_MILLIS, async () => {
-      await this.#worker.troubles
+      await this.#worker.alarms
         .attempt(FAILING_JOB, 'it cannot log a checkpoint', () => this.#checkpoint())
         .catch(() => pause(CHECKPOINT_MILLIS));
       this.#cancelTimer = null;
@@ -129,10 +130,10 @@ export class Checkpointer implements DriverObserver {
   }
 
   async #transferAfter(millis: number, work: () => Promise<void>, to: Incarnation | null): Promise<boolean> {
-    const { driver, troubles } = this.#worker;
+    const { driver, alarms } = this.#worker;
     this.#holds++;
     const { index } = driver.core.tail;
-    const working = troubles.attempt(FAILING_JOB, 'it cannot leave its state to the next leader', async () => {
+    const working = alarms.attempt(FAILING_JOB, 'it cannot leave its state to the next leader', async () => {
       if (await this.#until(() => driver.applied >= index)) await work();
     });
     await atMost(millis, working);
@@ -176,7 +177,7 @@ export class Checkpointer implements DriverObserver {
    * version, or else the newest snapshot. Resolves with false if this worker no longer leads.
    */
   async #takeOver(): Promise<boolean> {
-    const { driver, troubles } = this.#worker;
+    const { driver, alarms } = this.#worker;
     const { answeredBy, unverified, isUnconfirmed } = this.#guard;
     const { term } = driver.core;
     const stillLeads = (): boolean => this.#leads && driver.core.term === term;
@@ -191,7 +192,7 @@ export class Checkpointer implements DriverObserver {
     if (!stillLeads()) return false;
     if (unverified === null) return true;
     const what = `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} has answered and no checkpoint covers`;
-    troubles.report(UNVERIFIED_REPLAY, what, { forMillis: NOTABLE_MILLIS });
+    alarms.raise(UNVERIFIED_REPLAY, what, { forMillis: NOTABLE_MILLIS });
     return true;
   }
 

@@ -3,9 +3,9 @@
  * newer snapshot, or when an operator has the checkpoint skipped.
  */
 
+import { DIVERGED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { DIVERGED_REPLAY } from '../../../base/troubles/kinds.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
@@ -36,7 +36,7 @@ export class ReplayGuard implements DriverObserver {
   #cancelAsking: (() => void) | null = null;
 
   constructor(worker: RunningWorker) {
-    const { driver, options, troubles } = worker;
+    const { driver, options, alarms } = worker;
     const thread = worker.host.asThread();
     this.#worker = worker;
     this.answeredBy = thread.restoredNodeMajor;
@@ -45,7 +45,7 @@ export class ReplayGuard implements DriverObserver {
     thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
     driver.observe(this);
     if (options.poison.divergence === null) return;
-    troubles.report(DIVERGED_REPLAY, options.poison.divergence);
+    alarms.raise(DIVERGED_REPLAY, options.poison.divergence);
     this.#askForSnapshot(ASK_MILLIS.min);
   }
 

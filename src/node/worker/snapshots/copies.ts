@@ -1,8 +1,8 @@
 /** Makes throw-away copies of a worker's state machine, and checks them against the state that serves. */
 
+import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/troubles/kinds.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -74,7 +74,7 @@ export class Copies {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
         this.worker.signal.throwIfAborted();
         if (cause instanceof CopyDiffers && standIn === undefined)
-          this.worker.troubles.report(UNREPEATABLE_STATE, 'its log, applied again, does not give its state', {
+          this.worker.alarms.raise(UNREPEATABLE_STATE, 'its log, applied again, does not give its state', {
             cause,
             forMillis: NOTABLE_MILLIS,
           });

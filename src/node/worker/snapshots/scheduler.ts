@@ -3,10 +3,10 @@
  * disks run out of space, or when no scribe has the newest one whole.
  */
 
+import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { SLOWED_WRITES } from '../../../base/troubles/kinds.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { Index } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -59,7 +59,7 @@ export class SnapshotScheduler {
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#repeated = periodicJob(worker.troubles, 'it cannot tell whether a snapshot is due', POLL_MILLIS, () =>
+    this.#repeated = periodicJob(worker.alarms, 'it cannot tell whether a snapshot is due', POLL_MILLIS, () =>
       this.#poll(),
     );
   }
@@ -164,7 +164,7 @@ export class SnapshotScheduler {
    * On a busy machine, the snapshot would otherwise take longer than the disks have room. Returns a function that ends it.
    */
   #throttleWrites(logBytes: number): () => void {
-    const { driver, troubles } = this.#worker;
+    const { driver, alarms } = this.#worker;
     const since = systemClock.now();
     const [before, replayBefore] = [driver.committedBytes, driver.tally.replayBytes];
     let freeRate: number | null = null;
@@ -174,7 +174,7 @@ export class SnapshotScheduler {
       const excess = (replayed + BODY_WEIGHT * (grown - replayed)) / logBytes - FREE_GROWTH;
       if (freeRate === null && excess > 0) {
         freeRate = (1000 * grown) / (systemClock.now() - since);
-        troubles.report(SLOWED_WRITES, 'the log grows faster than a snapshot can be taken; writes are slowed down');
+        alarms.raise(SLOWED_WRITES, 'the log grows faster than a snapshot can be taken; writes are slowed down');
       }
       if (freeRate !== null) driver.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
       cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
@@ -182,7 +182,7 @@ export class SnapshotScheduler {
     let cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     return () => {
       cancel();
-      troubles.clear(SLOWED_WRITES);
+      alarms.clear(SLOWED_WRITES);
       driver.throttle.limit(Number.POSITIVE_INFINITY);
     };
   }

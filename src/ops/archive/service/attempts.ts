@@ -1,8 +1,8 @@
 /** Retries: repeats what fails, and reports why. */
 import { onAbort } from '../../../base/abort.ts';
+import { type Alarms, shown } from '../../../base/alarms/alarms.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { shown, type Troubles } from '../../../base/troubles/troubles.ts';
 import { FAILING_ARCHIVE } from './status.ts';
 
 export type Job =
@@ -42,14 +42,14 @@ export function sleep(millis: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** A store that is away fails many jobs at once, so they share one trouble, with the text `what`. */
+/** A store that is away fails many jobs at once, so they share one alarm, with the text `what`. */
 export class Attempts {
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   readonly #what: string;
   readonly #errors = new Map<Job, string>();
 
-  constructor(troubles: Troubles, what: string) {
-    this.#troubles = troubles;
+  constructor(alarms: Alarms, what: string) {
+    this.#alarms = alarms;
     this.#what = what;
   }
 
@@ -96,7 +96,7 @@ export class Attempts {
 
   #report(): void {
     const cause = Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
-    if (this.isFailing) this.#troubles.report(FAILING_ARCHIVE, this.#what, { key: this.#what, cause });
-    else this.#troubles.clear(FAILING_ARCHIVE, this.#what);
+    if (this.isFailing) this.#alarms.raise(FAILING_ARCHIVE, this.#what, { key: this.#what, cause });
+    else this.#alarms.clear(FAILING_ARCHIVE, this.#what);
   }
 }

@@ -7,9 +7,9 @@
  * The times decide only who wins. If both should write, both notice, and readers refuse what disagrees.
  */
 
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { TroubleKind, Troubles } from '../../../base/troubles/troubles.ts';
 import { type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
@@ -33,7 +33,7 @@ const SCAN_SHARE = 0.02;
 /** Histories that have parted never meet again, so the newest objects tell. */
 const COMPARED_OBJECTS = 4;
 
-export const OTHER_HISTORY: TroubleKind = {
+export const OTHER_HISTORY: AlarmKind = {
   code: 'other-history',
   severity: 'warning',
   scope: 'cluster',
@@ -54,7 +54,7 @@ export class Claim {
   readonly #scribes: StoredHistory;
   readonly #archive: Archive;
   readonly #signal: AbortSignal;
-  readonly #troubles: Troubles;
+  readonly #alarms: Alarms;
   #isHeld = false;
   #wasRefused = false;
   #trustedUntil = Number.NEGATIVE_INFINITY;
@@ -73,7 +73,7 @@ export class Claim {
     this.#scribes = scribes;
     this.#archive = archive;
     this.#signal = signal;
-    this.#troubles = worker.troubles.until(signal);
+    this.#alarms = worker.alarms.until(signal);
     signal.addEventListener('abort', () => archive.close());
   }
 
@@ -146,7 +146,7 @@ export class Claim {
       }
     }
     this.#trustedUntil = askedAt + CLAIM_MILLIS.trust;
-    this.#troubles.clear(OTHER_HISTORY);
+    this.#alarms.clear(OTHER_HISTORY);
   }
 
   async #scan(): Promise<void> {
@@ -209,7 +209,7 @@ export class Claim {
   #refusal(what: string): ScriptoriumError {
     this.#wasRefused = true;
     this.#trustedUntil = Number.NEGATIVE_INFINITY;
-    this.#troubles.report(OTHER_HISTORY, what);
+    this.#alarms.raise(OTHER_HISTORY, what);
     return new ScriptoriumError('WRONG_CLUSTER', `${what}; ${OTHER_HISTORY.remedy}`);
   }
 }

@@ -3,10 +3,10 @@
  * may differ. So each worker that follows leaves a mark and tries a read, and the leader looks for the marks in its own store.
  */
 
+import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import { periodicJob } from '../../../base/troubles/periodic-job.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
@@ -34,7 +34,7 @@ export class Reach {
     this.#worker = worker;
     this.#own = own;
     this.#open = open;
-    this.#task = periodicJob(worker.troubles, 'the reach of the archive cannot be checked', POLL_MILLIS, () =>
+    this.#task = periodicJob(worker.alarms, 'the reach of the archive cannot be checked', POLL_MILLIS, () =>
       this.#poll(),
     );
   }
@@ -102,12 +102,12 @@ export class Reach {
       );
     this.isProven = mayOpen && !leads && !this.#own.isReadOnly && why === null;
     this.#polls = why === null ? 0 : this.#polls + 1;
-    const [{ troubles }, hasLasted] = [this.#worker, this.#polls >= GRACE_POLLS];
-    if (hasLasted && leads) troubles.report(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
-    else troubles.clear(FAILING_ARCHIVE);
+    const [{ alarms }, hasLasted] = [this.#worker, this.#polls >= GRACE_POLLS];
+    if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
+    else alarms.clear(FAILING_ARCHIVE);
     if (hasLasted && !leads)
-      troubles.report(UNREACHABLE_ARCHIVE, 'it cannot use the store of the archive', { cause: why });
-    else troubles.clear(UNREACHABLE_ARCHIVE);
+      alarms.raise(UNREACHABLE_ARCHIVE, 'it cannot use the store of the archive', { cause: why });
+    else alarms.clear(UNREACHABLE_ARCHIVE);
   }
 
   async #tryStore(setting: ArchiveSetting): Promise<void> {

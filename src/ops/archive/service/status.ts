@@ -1,7 +1,7 @@
 /** What a worker reports of the archive. */
 
+import type { AlarmKind } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
-import type { TroubleKind } from '../../../base/troubles/troubles.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
   counter,
@@ -68,7 +68,7 @@ export interface ArchiveStatus {
 export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
   figuresOf(status, 'archive');
 
-export const FAILING_ARCHIVE: TroubleKind = {
+export const FAILING_ARCHIVE: AlarmKind = {
   code: 'failing-archive',
   severity: 'warning',
   scope: 'cluster',
@@ -76,14 +76,14 @@ export const FAILING_ARCHIVE: TroubleKind = {
   remedy: 'mend what the error names',
 };
 
-export const UNREACHABLE_ARCHIVE: TroubleKind = {
+export const UNREACHABLE_ARCHIVE: AlarmKind = {
   code: 'unreachable-archive',
   severity: 'warning',
   costs: 'it could not archive if it led, it cannot read cold records, and no more records leave the scribes',
   remedy: 'give it the mount, or the endpoint and credentials, that the leader has',
 };
 
-export const LOST_HISTORY: TroubleKind = {
+export const LOST_HISTORY: AlarmKind = {
   code: 'lost-history',
   severity: 'warning',
   scope: 'cluster',

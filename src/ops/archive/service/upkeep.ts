@@ -54,7 +54,7 @@ export class Upkeep {
   constructor(parts: UpkeepParts) {
     const { worker } = parts;
     this.#parts = parts;
-    this.#attempts = new Attempts(worker.troubles.until(parts.signal), 'the upkeep of the archive fails');
+    this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the upkeep of the archive fails');
     this.#scrubber = new Scrubber({
       ...parts,
       livePacks: () => this.#archived,

@@ -3,9 +3,9 @@
  * store has. Segments are put in order, and a snapshot only when the log has reached it, so the archive is whole at all times.
  */
 
+import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { NOTABLE_MILLIS } from '../../../base/troubles/kinds.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -85,7 +85,7 @@ export class Uploader {
     this.#worker = worker;
     this.#own = own;
     this.#scribes = worker.openHistory(this.#stopping.signal);
-    this.#attempts = new Attempts(worker.troubles.until(this.#stopping.signal), 'archiving fails');
+    this.#attempts = new Attempts(worker.alarms.until(this.#stopping.signal), 'archiving fails');
     this.#oldestMillis = worker.loggedMillis();
     void this.#keepRunning();
   }
@@ -93,7 +93,7 @@ export class Uploader {
   get progress(): ArchiveProgress {
     const now = this.#worker.loggedMillis();
     const isLevel = this.#index !== null && this.#index >= this.#worker.commitIndex();
-    const errors = this.#worker.troubles.list(FAILING_ARCHIVE).map(({ detail }) => detail);
+    const errors = this.#worker.alarms.list(FAILING_ARCHIVE).map(({ detail }) => detail);
     return {
       index: this.#index,
       lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
@@ -239,7 +239,7 @@ export class Uploader {
     logger.info({ index }, 'the archive begins at a snapshot');
     // An archive that is empty has no gap that would tell of it.
     if (last === 0 && this.#hasLostObjects)
-      this.#worker.troubles.report(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
+      this.#worker.alarms.raise(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
         forMillis: NOTABLE_MILLIS,
       });
     if (last === 0 || from > to) return;

@@ -1,5 +1,5 @@
 /** What can be found wrong with a running cluster, what each finding costs, and what helps. Services bring further ones. */
-import type { Severity } from '../../../base/troubles/troubles.ts';
+import type { Severity } from '../../../base/alarms/alarms.ts';
 
 interface Meaning {
   readonly severity: Severity;

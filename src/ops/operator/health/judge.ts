@@ -10,7 +10,7 @@ import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
 import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
-import { checkTroubles } from './services.ts';
+import { checkAlarms } from './services.ts';
 import { checkServing } from './serving.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
@@ -28,7 +28,7 @@ const RULES = [
 
 /** Returns the worst first. */
 export function judge(facts: Facts): readonly Finding[] {
-  const all = [...RULES.flatMap((rule) => rule(facts)).map(explain), ...checkTroubles(facts)];
+  const all = [...RULES.flatMap((rule) => rule(facts)).map(explain), ...checkAlarms(facts)];
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }
 

@@ -1,15 +1,15 @@
-/** Gathers the troubles of all servers, and the texts of their services. It knows no service. */
+/** Gathers the alarms of all servers, and the texts of their services. It knows no service. */
 
 import { isScribe, leaderAmong } from '../../../net/rpc/status-queries.ts';
-import { type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES, troublesOf } from '../../../net/status/services.ts';
+import { alarmsOf, type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { about, CLUSTER, type Facts, leaderIn, serversIn } from './facts.ts';
 import type { Finding } from './findings.ts';
 
-export function checkTroubles(facts: Facts): readonly Finding[] {
+export function checkAlarms(facts: Facts): readonly Finding[] {
   const leader = leaderIn(facts);
   return serversIn(facts).flatMap((server) =>
-    troublesOf(server).flatMap(({ code, severity, what, detail, costs, remedy, scope }) => {
+    alarmsOf(server).flatMap(({ code, severity, what, detail, costs, remedy, scope }) => {
       const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
       if (scope === 'cluster' && isFormerLeader) return [];
       const place = scope === 'cluster' ? { where: CLUSTER } : about(server);

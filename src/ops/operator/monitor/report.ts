@@ -30,7 +30,7 @@ function withoutQuotes(worker: WorkerStatus): object {
     ...rest,
     ...Object.fromEntries(TOP_LEVEL_FIGURES.map((name) => [name, numbersIn(figuresOf(worker, name))])),
     services: numbersIn(worker.services),
-    troubles: undefined, // the findings have them
+    alarms: undefined, // the findings have them
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
     deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },

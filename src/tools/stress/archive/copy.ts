@@ -23,11 +23,11 @@ export async function runCopy(cluster: Cluster): Promise<void> {
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
-      (await copy.workerStatus(id))?.troubles?.find(({ code }) => code === 'other-history'),
+      (await copy.workerStatus(id))?.alarms?.find(({ code }) => code === 'other-history'),
     ).catch(async (cause: Error) => {
       const status = await copy.workerStatus(id);
-      const troubles = status?.troubles?.map(({ code }) => code).join(', ') || 'no trouble';
-      throw new Error(`${cause.message}; its worker is ${status?.role ?? 'down'}, with ${troubles}`, { cause });
+      const alarms = status?.alarms?.map(({ code }) => code).join(', ') || 'no alarm';
+      throw new Error(`${cause.message}; its worker is ${status?.role ?? 'down'}, with ${alarms}`, { cause });
     });
   } finally {
     await Promise.all([...copy.processes.values()].map((server) => server.killHard()));

@@ -2,8 +2,8 @@
 import { hash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { observe } from '../../../apps/testing/check/observe.ts';
+import { DIVERGED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { DIVERGED_REPLAY } from '../../../base/troubles/kinds.ts';
 import { workerStatus } from '../../../net/rpc/status-queries.ts';
 import { type CommittedSnapshot, committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { findLeader } from '../../../ops/operator/control/members.ts';
@@ -27,7 +27,7 @@ const REPLIES_BETWEEN = 50;
 /** The newest digests of the workers' states. In a status, each follows a checksum of 8 digits and a space. */
 async function digestsOf({ workers, access }: Servers) {
   const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
-  for (const { code, what } of statuses.flatMap((it) => it?.troubles ?? []))
+  for (const { code, what } of statuses.flatMap((it) => it?.alarms ?? []))
     if (code === DIVERGED_REPLAY.code) throw new WrongAnswer(`not deterministic, says a worker: ${what}`);
   return statuses.flatMap((it) => it?.digests ?? []).map(({ index, digest }) => ({ index, digest: digest.slice(9) }));
 }

@@ -11,9 +11,9 @@ import { may } from '../../../../src/apps/streams/http/access.ts';
 import type { Exchange } from '../../../../src/apps/streams/http/exchange.ts';
 import type { HttpPort } from '../../../../src/apps/streams/http/port.ts';
 import { formatTokenFile, newToken } from '../../../../src/apps/streams/http/token-file.ts';
+import { Alarms } from '../../../../src/base/alarms/alarms.ts';
 import { systemClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { Troubles } from '../../../../src/base/troubles/troubles.ts';
 import { Credentials } from '../../../../src/net/tls/credentials.ts';
 import { createAuthority, issueCertificate } from '../../../../src/net/tls/issue.ts';
 import { scriptorium } from '../../../../src/tools/cluster/command.ts';
@@ -158,11 +158,11 @@ test('`token add` prints a token that opens the port, and stores only its hash',
 });
 
 test('its own certificate shows before it ends, and no longer than the port is open', async (t) => {
-  const troubles = new Troubles(silentLogger);
+  const alarms = new Alarms(silentLogger);
   const certificate = await certified(await newAuthority(), {});
-  const port = await openHttp(t, { certificate, troubles, limits: { tickMillis: 5 } });
+  const port = await openHttp(t, { certificate, alarms, limits: { tickMillis: 5 } });
   t.mock.method(systemClock, 'wallMillis', () => Date.now() + 29 * 24 * 3_600_000);
-  assert.equal(await until('the trouble', () => troubles.list()[0]?.code), 'ending-http-certificate');
+  assert.equal(await until('the alarm', () => alarms.list()[0]?.code), 'ending-http-certificate');
   await port.close();
-  assert.deepEqual(troubles.list(), []);
+  assert.deepEqual(alarms.list(), []);
 });

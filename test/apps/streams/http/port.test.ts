@@ -7,8 +7,8 @@ import { get, type IncomingMessage } from 'node:http';
 import { describe, test } from 'node:test';
 import type { Exchange } from '../../../../src/apps/streams/http/exchange.ts';
 import type { HttpStatus } from '../../../../src/apps/streams/http/port.ts';
+import { Alarms } from '../../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { Troubles } from '../../../../src/base/troubles/troubles.ts';
 import { Cluster } from '../../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { budget } from '../../../harness/tier.ts';
@@ -120,15 +120,15 @@ for (const { library, transport, skip } of LIBRARIES)
 
     test('keeps connections for writers when readers wait, and has no more than its limit', async (t) => {
       const waiting: Exchange[] = [];
-      const troubles = new Troubles(silentLogger);
-      const port = await openHttp(t, { transport, troubles, limits: { connections: 8, waitingShare: 0.5 } }, (it) =>
+      const alarms = new Alarms(silentLogger);
+      const port = await openHttp(t, { transport, alarms, limits: { connections: 8, waitingShare: 0.5 } }, (it) =>
         it.method === 'GET' ? void waiting.push(it) : echo(it),
       );
       const read = () => send(t, port, headOf('GET /a?offset=now&live=sse'));
       const readers = [read(), read(), read(), read()];
       await when('they wait', () => waiting.length === 4);
       assert.deepEqual([await statusOn(read()), await statusOn(send(t, port, headOf('POST /a')))], [429, 200]);
-      assert.equal(troubles.list()[0]?.code, 'full-port');
+      assert.equal(alarms.list()[0]?.code, 'full-port');
       let closed = 0;
       for (let count = 0; count < 20; count++) void closing(send(t, port, '')).then(() => closed++);
       await when('the surplus is closed', () => closed >= 16);
@@ -177,13 +177,13 @@ for (const { library, transport, skip } of LIBRARIES)
     });
 
     test('answers 500 if the handler throws, or would split the response', async (t) => {
-      const troubles = new Troubles(silentLogger);
-      const port = await openHttp(t, { transport, troubles }, async (it) => {
+      const alarms = new Alarms(silentLogger);
+      const port = await openHttp(t, { transport, alarms }, async (it) => {
         if (it.path === '/throw') throw new Error('a bug');
         it.respond(200, { 'content-type': 'a\r\nset-cookie: b' });
       });
       for (const path of ['/throw', '/split']) assert.equal(await statusOn(send(t, port, headOf(`GET ${path}`))), 500);
-      assert.equal(troubles.list()[0]?.code, 'failed-request');
+      assert.equal(alarms.list()[0]?.code, 'failed-request');
     });
 
     test('answers what is in flight before it stops, and frees the port', async (t) => {

@@ -5,8 +5,8 @@ import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import type { Exchange, Handler } from '../../../../src/apps/streams/http/exchange.ts';
 import { HttpPort, type HttpPortOptions } from '../../../../src/apps/streams/http/port.ts';
+import { Alarms } from '../../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { Troubles } from '../../../../src/base/troubles/troubles.ts';
 import { splitAddress } from '../../../../src/net/address.ts';
 import { chooseUws } from '../../../../src/net/links/transport/select.ts';
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
@@ -29,7 +29,7 @@ export async function openHttp(
     port: 0,
     security: LOOPBACK_ONLY,
     log: silentLogger,
-    troubles: new Troubles(silentLogger),
+    alarms: new Alarms(silentLogger),
   };
   const port = await HttpPort.open({ ...defaults, ...options }, { handle, close });
   context.after(() => port.close());

@@ -1,6 +1,6 @@
 /**
  * What is wrong in one server. Whatever fails where no caller can mend it reports here, and never to the log alone: the status
- * carries the list, and each trouble becomes a finding of `status`, `check`, the dashboard, the metrics and the alerts.
+ * carries the list, and each alarm becomes a finding of `status`, `check`, the dashboard, the metrics and the alerts.
  */
 import { inspect } from 'node:util';
 import { announceChange } from '../changes.ts';
@@ -18,8 +18,8 @@ export type Severity = 'bad' | 'warning';
  * Something that can go wrong.
  * @example const kind = { code: 'failing-mail', severity: 'warning', costs: 'mail waits', remedy: 'start the relay' };
  */
-export interface TroubleKind {
-  /** A fixed name, which stays when the trouble gets worse. It is a label of the metric `scriptorium_findings`. */
+export interface AlarmKind {
+  /** A fixed name, which stays when the alarm gets worse. It is a label of the metric `scriptorium_findings`. */
   readonly code: string;
   /** How `check` ranks it. */
   readonly severity: Severity;
@@ -35,34 +35,34 @@ export interface TroubleKind {
 }
 
 /** Something that is wrong now. */
-export interface Trouble extends TroubleKind {
+export interface Alarm extends AlarmKind {
   /** What is wrong, and how much. Bug reports have it, so it must not quote users' data. */
   readonly what: string;
   /** The text of an error. Bug reports leave it out, so it may quote users' data. */
   readonly detail?: string | undefined;
 }
 
-/** The circumstances of a trouble. */
-export interface TroubleOptions {
+/** The circumstances of an alarm. */
+export interface AlarmOptions {
   /**
-   * Tells apart the troubles of one kind, such as by the name of a job.
+   * Tells apart the alarms of one kind, such as by the name of a job.
    * @defaultValue the empty string
    */
   readonly key?: string;
   /**
-   * An error or a text, which becomes `Trouble.detail`.
+   * An error or a text, which becomes `Alarm.detail`.
    * @defaultValue none
    */
   readonly cause?: unknown;
   /**
-   * For an event that no later success disproves: the trouble ends so many milliseconds after its last report.
+   * For an event that no later success disproves: the alarm ends so many milliseconds after its last report.
    * @defaultValue it lasts until `clear`, or until whoever has reported it ends
    */
   readonly forMillis?: number;
 }
 
 const KIND = nested(
-  optionsCheck<TroubleKind>({
+  optionsCheck<AlarmKind>({
     code: required(TEXT),
     severity: required(oneOf('warning', 'bad')),
     costs: required(TEXT),
@@ -77,16 +77,16 @@ const MAX_KINDS = 64;
 const MAX_CHARACTERS = 1000;
 
 interface Reported {
-  readonly trouble: Trouble;
+  readonly alarm: Alarm;
   isOver(): boolean;
 }
 
 /**
- * The list of a server's troubles. A service gets it as `worker.troubles`. It logs when a trouble begins, and when it is cleared.
- * @example const codes = worker.troubles.list().map(({ code }) => code);
- * @throws BAD_OPTION from `report`, for a malformed kind.
+ * The list of a server's alarms. A service gets it as `worker.alarms`. It logs when an alarm begins, and when it is cleared.
+ * @example const codes = worker.alarms.list().map(({ code }) => code);
+ * @throws BAD_OPTION from `raise`, for a malformed kind.
  */
-export class Troubles {
+export class Alarms {
   readonly #log: Logger;
   readonly #clock: Pick<Clock, 'now'>;
   /** By code, and then by key. */
@@ -98,16 +98,16 @@ export class Troubles {
     this.#clock = clock;
   }
 
-  /** The same list, for work that ends with `signal`. Its troubles end then too, but for those with `forMillis`. */
-  until(signal: AbortSignal): Troubles {
-    const view = new Troubles(this.#log, this.#clock);
+  /** The same list, for work that ends with `signal`. Its alarms end then too, but for those with `forMillis`. */
+  until(signal: AbortSignal): Alarms {
+    const view = new Alarms(this.#log, this.#clock);
     view.#reported = this.#reported;
     view.#hasEnded = () => signal.aborted || this.#hasEnded();
     return view;
   }
 
-  /** Begins a trouble, or updates the one with this code and key. Beyond 16 keys of a code, further ones are dropped. */
-  report(kind: TroubleKind, what: string, { key = '', cause, forMillis }: TroubleOptions = {}): void {
+  /** Begins an alarm, or updates the one with this code and key. Beyond 16 keys of a code, further ones are dropped. */
+  raise(kind: AlarmKind, what: string, { key = '', cause, forMillis }: AlarmOptions = {}): void {
     checkArgument('kind', kind, KIND);
     checkArgument('what', what, TEXT);
     if (forMillis !== undefined) checkArgument('forMillis', forMillis, integer(1));
@@ -116,46 +116,43 @@ export class Troubles {
     const ofKind = this.#reported.get(kind.code) ?? new Map<string, Reported>();
     const isNew = !ofKind.has(key);
     if (isNew && (ofKind.size === 0 ? this.#reported.size >= MAX_KINDS : ofKind.size >= MAX_OF_KIND)) return;
-    const trouble = { ...kind, what: shown(what), ...(cause != null && { detail: shown(cause) }) };
+    const alarm = { ...kind, what: shown(what), ...(cause != null && { detail: shown(cause) }) };
     const endsAt = this.#clock.now() + (forMillis ?? 0);
     const isOver = forMillis === undefined ? this.#hasEnded : () => this.#clock.now() >= endsAt;
-    this.#reported.set(kind.code, ofKind.set(key, { trouble, isOver }));
+    this.#reported.set(kind.code, ofKind.set(key, { alarm, isOver }));
     if (isNew) announceChange();
     if (isNew)
-      this.#log[kind.severity === 'bad' ? 'error' : 'warn'](
-        { trouble: kind.code, error: trouble.detail },
-        trouble.what,
-      );
+      this.#log[kind.severity === 'bad' ? 'error' : 'warn']({ alarm: kind.code, error: alarm.detail }, alarm.what);
   }
 
-  /** Ends a trouble, if there is one. It is cheap enough to be called after each success. */
-  clear({ code }: TroubleKind, key = ''): void {
+  /** Ends an alarm, if there is one. It is cheap enough to be called after each success. */
+  clear({ code }: AlarmKind, key = ''): void {
     const ofKind = this.#reported.get(code);
     const reported = ofKind?.get(key);
     if (reported === undefined || this.#hasEnded()) return;
     ofKind?.delete(key);
     announceChange();
-    if (!reported.isOver()) this.#log.info({ trouble: code, was: reported.trouble.what }, 'a trouble has ended');
+    if (!reported.isOver()) this.#log.info({ alarm: code, was: reported.alarm.what }, 'an alarm has ended');
   }
 
   /** Ends like `work`, whose failure it reports, and whose success clears that. `what` is also the key. */
-  async attempt<Result>(kind: TroubleKind, what: string, work: () => Promise<Result>): Promise<Result> {
+  async attempt<Result>(kind: AlarmKind, what: string, work: () => Promise<Result>): Promise<Result> {
     try {
       const result = await work();
       this.clear(kind, what);
       return result;
     } catch (cause) {
-      this.report(kind, what, { key: what, cause });
+      this.raise(kind, what, { key: what, cause });
       throw cause;
     }
   }
 
   /** What is wrong now in the whole server, or only that of one kind. */
-  list(kind?: TroubleKind): readonly Trouble[] {
+  list(kind?: AlarmKind): readonly Alarm[] {
     this.#dropEnded();
     return [...this.#reported]
       .filter(([code]) => kind === undefined || code === kind.code)
-      .flatMap(([, ofKind]) => Array.from(ofKind.values(), ({ trouble }) => trouble));
+      .flatMap(([, ofKind]) => Array.from(ofKind.values(), ({ alarm }) => alarm));
   }
 
   #dropEnded(): void {

@@ -71,7 +71,7 @@ test('a failed timer, a stopped group and a lost token file show until they are 
   renameSync(`${tokens}.away`, tokens);
   await group.skipTrimmed();
   await machineClient(worker).failedTimers.drop([0], LONG);
-  await until('all to end', () => worker.status().troubles?.length === 0 || undefined);
+  await until('all to end', () => worker.status().alarms?.length === 0 || undefined);
 
   const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
   await assert.rejects(swapMachine(contacts, join(home, 'plain.mjs')), refusal);
@@ -119,5 +119,5 @@ test('a withdrawn certificate is named as the reason, by its holder and by the j
   const contacts = { access: { clusterId, security: opened.security }, scribes: [scribe.address], workers: [] };
   assert.match((await finds(contacts, 'refused-certificate')).what, /of scribe .* was withdrawn/);
   writeFileSync(join(ofScribe, 'tls.key'), 'half a key');
-  await until('the file to show', () => scribe.status().troubles?.find(({ code }) => code === 'unusable-file'));
+  await until('the file to show', () => scribe.status().alarms?.find(({ code }) => code === 'unusable-file'));
 });

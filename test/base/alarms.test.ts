@@ -1,0 +1,46 @@
+/** The list of a server's alarms. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Alarms } from '../../src/base/alarms/alarms.ts';
+import { FAILING_JOB, FULL_PORT } from '../../src/base/alarms/kinds.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import { ManualClock } from '../harness/manual-clock.ts';
+
+function newList() {
+  const [clock, logged] = [new ManualClock(), [] as string[]];
+  const note = (_: object, message: string): void => void logged.push(message);
+  const alarms = new Alarms({ ...silentLogger, warn: note, info: note }, clock);
+  return { clock, logged, alarms, shown: () => alarms.list().map(({ what, detail }) => detail ?? what) };
+}
+
+test('a job that keeps failing is one alarm, which is logged once, and which only its own success ends', async () => {
+  const { alarms, logged, shown } = newList();
+  for (const why of ['slow', 'gone'])
+    await assert.rejects(alarms.attempt(FAILING_JOB, 'no mail', () => Promise.reject(new Error(why))));
+  await alarms.attempt(FAILING_JOB, 'no fax', async () => {});
+  assert.deepEqual(shown(), ['gone']);
+  await alarms.attempt(FAILING_JOB, 'no mail', async () => {});
+  assert.deepEqual([shown(), logged], [[], ['no mail', 'an alarm has ended']]);
+});
+
+test('work that has ended leaves only its events, and can neither report nor clear', () => {
+  const { alarms, clock, shown } = newList();
+  const ending = new AbortController();
+  const own = alarms.until(ending.signal).until(new AbortController().signal);
+  own.raise(FAILING_JOB, 'lasting');
+  own.raise(FULL_PORT, 'event', { forMillis: 10 });
+  ending.abort();
+  own.raise(FAILING_JOB, 'late', { forMillis: 10 });
+  own.clear(FULL_PORT);
+  assert.deepEqual(shown(), ['event']);
+  clock.advance(10);
+  assert.deepEqual(shown(), []);
+});
+
+test('a flood of one kind stays small and hides no other, and a malformed kind is refused', () => {
+  const { alarms, shown } = newList();
+  for (let key = 0; key < 100; key++) alarms.raise(FAILING_JOB, 'job', { key: `${key}`, cause: '\n'.repeat(1e4) });
+  alarms.raise(FULL_PORT, 'full');
+  assert.deepEqual(shown(), [...Array(16).fill(' '.repeat(1000)), 'full']);
+  assert.throws(() => alarms.raise({ code: 'x' } as never, 'what'), { code: 'BAD_OPTION' });
+});
