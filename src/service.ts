@@ -19,7 +19,6 @@ export {
   gauge,
   type Health,
   type MetricSample,
-  type ServiceFinding,
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,

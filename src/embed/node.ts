@@ -34,7 +34,7 @@ export interface NodeEvents {
   leader: [leader: Leader | null];
   /** `node.members` has changed. */
   members: [members: readonly Member[]];
-  /** The first alarm of a code and severity has begun in this node, or the last one is over. */
+  /** The first alarm of a code and severity has been raised in this node, or the last one has ended (`isOver`). */
   alarm: [alarm: Alarm & { readonly isOver: boolean }];
   /** The node cannot go on, and has stopped. Without a listener this ends the process, so that its supervisor starts it again. */
   error: [error: Error];
@@ -116,7 +116,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.#view.members;
   }
 
-  /** What is wrong in this node now. `scriptorium check` judges the whole cluster. */
+  /** The alarms that are raised in this node now. `scriptorium check` judges the whole cluster. */
   get alarms(): readonly Alarm[] {
     return this.#view.alarms;
   }

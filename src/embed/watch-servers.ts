@@ -8,7 +8,7 @@ import { hostAndPort } from '../net/address.ts';
 import { EMPTY_VIEW, type Member, type View } from './channel/view.ts';
 import type { Servers } from './servers.ts';
 
-/** For what nobody announces: a leader's long silence, what services work out from their figures, the members without a worker. */
+/** For what nobody announces: a leader's long silence, an alarm that expires, the members without a worker. */
 const JUDGE_MILLIS = 1000;
 
 /** Calls `tell` with each new view, until the thread ends. */

@@ -10,7 +10,7 @@ function newList() {
   const [clock, logged] = [new ManualClock(), [] as string[]];
   const note = (_: object, message: string): void => void logged.push(message);
   const alarms = new Alarms({ ...silentLogger, warn: note, info: note }, clock);
-  return { clock, logged, alarms, shown: () => alarms.list().map(({ what, detail }) => detail ?? what) };
+  return { clock, logged, alarms, shown: () => alarms.list().map(({ message, detail }) => detail ?? message) };
 }
 
 test('a job that keeps failing is one alarm, which is logged once, and which only its own success ends', async () => {
@@ -23,7 +23,7 @@ test('a job that keeps failing is one alarm, which is logged once, and which onl
   assert.deepEqual([shown(), logged], [[], ['no mail', 'an alarm has ended']]);
 });
 
-test('work that has ended leaves only its events, and can neither report nor clear', () => {
+test('work that has ended leaves only its events, and can neither raise nor clear', () => {
   const { alarms, clock, shown } = newList();
   const ending = new AbortController();
   const own = alarms.until(ending.signal).until(new AbortController().signal);
@@ -35,6 +35,32 @@ test('work that has ended leaves only its events, and can neither report nor cle
   assert.deepEqual(shown(), ['event']);
   clock.advance(10);
   assert.deepEqual(shown(), []);
+});
+
+test('an alarm keeps its start time while it is raised again, and gets a new one after it was cleared', () => {
+  const { alarms, clock } = newList();
+  const began = clock.wallMillis();
+  const raised = () => alarms.list().map(({ message, sinceMillis }) => [message, sinceMillis]);
+  alarms.update(FAILING_JOB, 'late');
+  clock.advance(10);
+  alarms.update(FAILING_JOB, 'later');
+  assert.deepEqual(raised(), [['later', began]]);
+  alarms.update(FAILING_JOB, null);
+  assert.deepEqual(raised(), []);
+  alarms.update(FAILING_JOB, 'late');
+  assert.deepEqual(raised(), [['late', began + 10]]);
+});
+
+test('the subject of an alarm is its server, unless its kind is about the cluster', () => {
+  const { alarms } = newList();
+  const view = alarms.until(new AbortController().signal);
+  alarms.nameServer('scribe a');
+  view.raise(FAILING_JOB, 'job');
+  view.raise({ ...FULL_PORT, scope: 'cluster' }, 'port');
+  assert.deepEqual(
+    alarms.list().map(({ subject }) => subject),
+    ['scribe a', 'the cluster'],
+  );
 });
 
 test('a flood of one kind stays small and hides no other, and a malformed kind is refused', () => {

@@ -131,7 +131,7 @@ async function writeUntilFull(cluster: Cluster, id: string): Promise<void> {
   });
 }
 
-/** Returns the findings that must follow, each as its code and where. */
+/** Returns the alarms that must follow, each as its code and subject. */
 async function plantTen(planted: Planted): Promise<readonly string[]> {
   const { cluster } = planted;
   const { small, lazy } = await planted.disks();
@@ -218,7 +218,7 @@ describe('check', () => {
           cluster.clusterFile,
         );
         assert.equal(code, 5);
-        const found = (JSON.parse(stdout) as Verdict).findings.map(({ code: name, where }) => `${name} ${where}`);
+        const found = (JSON.parse(stdout) as Verdict).alarms.map(({ code: name, subject }) => `${name} ${subject}`);
         return wanted.every((one) => found.includes(one)) ? true : undefined;
       });
       const text = readFileSync(report, 'utf8');

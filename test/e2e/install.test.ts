@@ -202,12 +202,12 @@ describe('the package alone', () => {
       }
       const started = spawn(program, worker, { stdio: 'ignore' });
       context.after(() => started.kill('SIGKILL'));
-      const finding = await until('the finding', async () => {
+      const alarm = await until('the alarm', async () => {
         await pause(1000); // each question takes a process
         const { stdout } = await runCommand(program, 'check', ...cluster);
         return stdout.split('\n').find((line) => REMEDY.test(line));
       });
-      assert.match(finding, /unreachable-archive: worker light|failing-archive/); // the second, if it has taken the lead
+      assert.match(alarm, /unreachable-archive: worker light|failing-archive/); // the second, if it has taken the lead
       const { stdout } = await runCommand(program, 'status', ...cluster);
       assert.match(stdout, /^links of .*light/m);
       assert.doesNotMatch(stdout, /uWebSockets/);

@@ -67,8 +67,8 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
     assert.equal(text(await worker.read(NOTHING, LONG)), `cached ${owed}`);
     assert.match(worker.status().alarms?.[0]?.detail ?? '', fault);
   }
-  const { findings } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
-  assert.equal(findings.find(({ code }) => code === 'failed-service')?.what, 'the service cache fails');
+  const { alarms } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
+  assert.equal(alarms.find(({ code }) => code === 'failed-service')?.message, 'the service cache fails');
   assert.equal(worker.metrics.restarts, 0);
 });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
 
-/** For each warning that a file logs by itself: the code of the finding that shows the same, or why none is needed. */
+/** For each warning that a file logs by itself: the code of the alarm that shows the same, or why none is needed. */
 const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'apps/logs/server/tiers/packer.ts': ['failing-packing'],
   'apps/redis/comparison/service.ts': ['different-states'],
@@ -44,7 +44,7 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
 
 const textOf = (...path: readonly string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 
-test('each warning that is logged past the list of alarms has a finding, or a reason to have none', () => {
+test('each warning that is logged past the list of alarms has an alarm, or a reason to have none', () => {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.ts'),
   );
@@ -52,7 +52,7 @@ test('each warning that is logged past the list of alarms has a finding, or a re
     (file) => textOf('src', file).match(/\blog(?:ger)?\??\.(?:warn|error)\(/g)?.length !== LOGGED[file]?.length,
   );
   assert.equal(unexplained.join(' '), '', `report an alarm in ${unexplained.join(', ')}, or correct LOGGED`);
-  const findings = textOf('docs/reference/alarms.md');
+  const alarms = textOf('docs/reference/alarms.md');
   for (const code of Object.values(LOGGED).flat())
-    assert.ok(code.includes(' ') || findings.includes(`- \`${code}\`:`), code);
+    assert.ok(code.includes(' ') || alarms.includes(`- \`${code}\`:`), code);
 });

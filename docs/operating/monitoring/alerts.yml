@@ -15,17 +15,17 @@ groups:
         annotations:
           summary: The {{ $labels.role }} at {{ $labels.instance }} cannot do its work. Its `/readyz` says why.
       - alert: ScriptoriumIsNotHealthy
-        expr: max by (code) (scriptorium_findings{severity="bad"}) > 0
+        expr: max by (code) (scriptorium_alarms{severity="bad"}) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The cluster has the finding {{ $labels.code }}. `scriptorium status` says where, and the remedy.
+          summary: The cluster has the alarm {{ $labels.code }}. `scriptorium status` says where, and the remedy.
       - alert: ScriptoriumNeedsALook
-        expr: max by (code) (scriptorium_findings{severity="warning"}) > 0
+        expr: max by (code) (scriptorium_alarms{severity="warning"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The cluster has the finding {{ $labels.code }}. `scriptorium status` says where, and the remedy.
+          summary: The cluster has the alarm {{ $labels.code }}. `scriptorium status` says where, and the remedy.
       - alert: ScriptoriumDiskIsDamaged
         expr: >-
           (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0

@@ -1,7 +1,7 @@
 /** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
 
-import type { AlarmKind } from '../../base/alarms/alarms.ts';
-import { counter, type ServiceFinding, type ServiceMetric } from '../../net/status/services.ts';
+import type { AlarmKind, Alarms } from '../../base/alarms/alarms.ts';
+import { counter, type ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 
 export const ENGINE_NAME = 'Redis';
@@ -33,16 +33,22 @@ export interface Contents {
 export const redisIn = (status: WorkerStatus | null | undefined): RedisStatus | undefined =>
   status?.engine as RedisStatus | undefined;
 
-export const differenceFinding = (workerId: string, { difference }: Contents): ServiceFinding => ({
+const DIFFERENT_STATES: AlarmKind = {
   code: 'different-states',
   severity: 'bad',
   scope: 'cluster',
-  what:
-    difference &&
-    `after entry ${difference.index}, the engine of ${workerId} differs from the leader's in ${difference.what}`,
   costs: 'clients get different answers from different workers',
   remedy: 'see docs/operating/state-divergence.md',
-});
+};
+
+/** While a worker has this alarm, the leader does not ask it for snapshots. */
+export function updateDifferenceAlarm(alarms: Alarms, workerId: string, { difference }: Contents): void {
+  alarms.update(
+    DIFFERENT_STATES,
+    difference &&
+      `after entry ${difference.index}, the engine of ${workerId} differs from the leader's in ${difference.what}`,
+  );
+}
 
 /** For how long `check` shows a comparison that has failed or has found a difference: long enough for an alert. */
 export const SHOWN_MILLIS = 3_600_000;
@@ -51,7 +57,7 @@ export const ACCEPTED_DIFFERENCE: AlarmKind = {
   code: 'accepted-difference',
   severity: 'warning',
   costs: 'some keys may not be as clients were told',
-  remedy: "check the key that this worker's log names; the finding ends after an hour",
+  remedy: "check the key that this worker's log names; the alarm ends after an hour",
 };
 
 /** Of all servers that this worker has had: a difference ends its server. */

@@ -1,4 +1,4 @@
-/** The alarms that scribes and workers report themselves. Services bring further ones. */
+/** The kinds of alarms that scribes and workers raise themselves. Services bring further ones. */
 import type { AlarmKind } from './alarms.ts';
 
 /** For `forMillis`. What is shown so briefly raises an alert only if it keeps coming. */
@@ -29,7 +29,7 @@ export const UNUSABLE_FILE: AlarmKind = {
 };
 
 /**
- * The alarm of a port that turns callers away. `openPort` reports it by itself.
+ * The alarm of a port that turns callers away. `openPort` raises it by itself.
  * @example worker.alarms.raise(FULL_PORT, 'the port for mail is full', { forMillis: 60_000 });
  */
 export const FULL_PORT: AlarmKind = {
@@ -71,7 +71,7 @@ export const CRASH_LOOP: AlarmKind = {
   code: 'crash-loop',
   severity: 'warning',
   costs: 'each time, the worker serves nobody until it has rebuilt its state',
-  remedy: 'mend what the error names; the finding ends a minute after the last crash',
+  remedy: 'mend what the error names; the alarm ends a minute after the last crash',
 };
 
 export const UNREPEATABLE_STATE: AlarmKind = {

@@ -112,9 +112,9 @@ export class Handlers {
     return this.#streams;
   }
 
-  readonly #raiseAlarm: Alarms['raise'] = (kind, what, options = {}) => {
+  readonly #raiseAlarm: Alarms['raise'] = (kind, message, options = {}) => {
     const cause = options.cause === undefined ? undefined : shown(options.cause);
-    this.#thread.request('raiseAlarm', [kind, what, { ...options, cause }]).catch(() => {}); // the node has stopped
+    this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {}); // the node has stopped
   };
 
   /** `owns` and `serve` get the path without the prefix. */

@@ -1,11 +1,12 @@
 /**
- * The status that services report. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
- * and `/metrics` show it without having its code.
+ * The status that services report. Each describes itself on its worker, so that `status`, `check`, the dashboard
+ * and `/metrics` show it without having its code. This file also checks those parts, and the alarms, in the status of a peer.
  */
 
-import type { Alarm, Severity } from '../../base/alarms/alarms.ts';
+import { type Alarm, boundedAlarm, MAX_ALARMS, type Severity } from '../../base/alarms/alarms.ts';
 import {
   checkArgument,
+  integer,
   matching,
   NUMBER,
   nested,
@@ -18,17 +19,8 @@ import {
   rule,
 } from '../../base/options.ts';
 
-/** The severity of the worst finding, or `good` without any. */
+/** The severity of the worst alarm, or `good` without any. */
 export type Health = 'good' | Severity;
-
-/**
- * An alarm that a service reads off its state, such as a backlog. What it learns from a failure, it tells `worker.alarms`.
- * While a worker has `different-states`, the leader does not ask it for snapshots.
- */
-export interface ServiceFinding extends Omit<Alarm, 'what'> {
-  /** What is wrong, and how much. Null if it is not the case now: the metric then counts 0 for this code. */
-  readonly what: string | null;
-}
 
 /** One figure at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
 export interface StatusTile {
@@ -52,12 +44,10 @@ export interface StatusTable {
   readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
 }
 
-/** What a service reports, as plain JSON. Findings of all workers are shown, and the texts of the leader. */
+/** What a service reports, as plain JSON. The texts of the leader are shown. What is wrong belongs in `worker.alarms`. */
 export interface ServiceStatus {
   /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. Bug reports keep only numbers and booleans. */
   readonly figures?: object;
-  /** What is wrong, for `check`. */
-  readonly findings?: readonly ServiceFinding[];
   /**
    * What `scriptorium status` prints.
    * @defaultValue one line with the name of the service, and those of its figures that are no objects or arrays
@@ -160,19 +150,22 @@ const listOf = (each: Rule): Rule => ({
 const STRING = required(rule('a string', (value) => typeof value === 'string'));
 const STRINGS = required(listOf(STRING));
 const HEALTH = required(oneOf('good', 'warning', 'bad'));
-const FINDING = shaped<ServiceFinding>({
+/** The last moment that a `Date` can hold. */
+const MAX_DATE_MILLIS = 8.64e15;
+const SINCE = integer(0, MAX_DATE_MILLIS);
+const ALARM = shaped<Omit<Alarm, 'server' | 'state'>>({
   code: STRING,
   severity: required(oneOf('warning', 'bad')),
-  what: required(rule('a string or null', (value) => value === null || STRING.accepts(value))),
+  subject: STRING,
+  message: STRING,
   detail: { ...STRING, isRequired: false },
   costs: STRING,
   remedy: STRING,
-  scope: oneOf('cluster', 'worker'),
+  sinceMillis: required(rule('a time or null', (value) => value === null || SINCE.accepts(value))),
 });
 const ROW = shaped({ health: HEALTH, cells: STRINGS, why: STRING });
 const STATUS_FIELDS: Rules<ServiceStatus> = {
   figures: OBJECT,
-  findings: listOf(FINDING),
   lines: listOf(STRING),
   tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
   tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
@@ -208,12 +201,14 @@ function fits(value: unknown, shape: Rule): boolean {
 export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
   Object.entries(services ?? {}).filter(([, status]) => fits(status, shaped(STATUS_FIELDS)));
 
-/** All that the services of a worker look for, whether it is the case or not. */
-export const possibleFindings = (worker: ServicesStatus): readonly ServiceFinding[] =>
-  servicesOf(worker).flatMap(([, { findings }]) => findings ?? []);
+/** A worker's status has its own list and that of its certificates. */
+const MAX_ALARMS_OF_PEER = 2 * MAX_ALARMS;
 
-/** The alarms in the status of a peer. Without a list, they are what its services have found. */
-export const alarmsOf = (server: ServicesStatus & { readonly alarms?: unknown }): readonly Alarm[] =>
-  (Array.isArray(server.alarms) ? server.alarms : possibleFindings(server)).filter(
-    (one): one is Alarm => fits(one, FINDING) && one.what !== null,
-  );
+/** The well-formed alarms in the status of a peer, bounded in number and length. A status without the field has none. */
+export function alarmsOf({ alarms }: { readonly alarms?: unknown }): readonly Alarm[] {
+  if (!Array.isArray(alarms)) return [];
+  return alarms
+    .slice(0, MAX_ALARMS_OF_PEER)
+    .filter((alarm): alarm is Alarm => fits(alarm, ALARM))
+    .map(boundedAlarm);
+}

@@ -140,7 +140,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly objects: ObjectsStatus;
   /** Its bodies of commands, and older records of named logs. */
   readonly packs: PacksStatus;
-  /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
+  /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];
   /** Its connections. */
   readonly links: LinksStatus;
@@ -222,7 +222,7 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly sessions: number;
   /** How its snapshots fare. */
   readonly snapshots: SnapshotsStatus;
-  /** What is wrong in this server, as far as it knows by itself. Absent in the status of an earlier version. */
+  /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];
   /** Whether it leads. */
   readonly role: Role;

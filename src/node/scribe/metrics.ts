@@ -29,7 +29,7 @@ export class ScribeMetrics {
   #leader: WorkerIdentity | null = null;
   #disbelieved: WorkerIdentity | null = null;
 
-  constructor(directory: string, clock: Pick<Clock, 'now' | 'setTimer'>, log: Logger) {
+  constructor(directory: string, clock: Pick<Clock, 'now' | 'wallMillis' | 'setTimer'>, log: Logger) {
     this.directory = directory;
     this.#clock = clock;
     this.history = new History(clock);

@@ -241,6 +241,7 @@ export class ScribeNode {
     let begun: Links | null = null;
     try {
       const { clusterId, scribeId, storageUuid } = journal.identity;
+      metrics.alarms.nameServer(`scribe ${scribeId}`);
       opened.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
       const prober = new DiskProber(options.directory);
       await prober.clean();

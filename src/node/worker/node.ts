@@ -157,6 +157,7 @@ export class WorkerNode implements LogService {
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
     this.alarms = new Alarms(this.#log);
+    this.alarms.nameServer(`worker ${options.workerId}`);
     this.#crashLoop = new CrashLoop(this.alarms, systemClock);
     this.#batchLimits = options;
     this.#settings = new SettingsLease({

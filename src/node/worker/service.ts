@@ -43,7 +43,12 @@ export interface Service {
   changed?(): void;
   /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
   wake?(): Promise<void>;
-  /** What `status` and `check` show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
+  /**
+   * Called once a second and before each status, so it must be quick. Here a service raises and clears, with
+   * `worker.alarms.update`, those alarms that follow from time or from figures and not from an event, such as a backlog.
+   */
+  checkAlarms?(): void;
+  /** What `status` and the dashboard show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
   status?(): ServiceStatus | undefined;
   /** What `/metrics` of this worker shows of this service. */
   metrics?(): readonly ServiceMetric[];
@@ -67,9 +72,9 @@ export interface WorkerContext {
   readonly clusterId: string;
   /** The name by which operators know the worker. */
   readonly workerId: string;
-  /** Writes to the worker's log. Report what lasts to `alarms` instead. */
+  /** Writes to the worker's log. For a problem that lasts, raise an alarm instead. */
   readonly logger: Logger;
-  /** Takes what fails in the background, so that `check` shows it. What the service has reported ends with it. */
+  /** The worker's list of alarms, which `check` shows. The alarms that a service has raised end when it ends. */
   readonly alarms: Alarms;
   /** Aborted when this service ends. */
   readonly signal: AbortSignal;

@@ -1,8 +1,10 @@
 /** The services of one incarnation: decides which of them run, and passes queries, proposals and reports through them. */
 
+import { periodicJob } from '../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, rule } from '../../base/options.ts';
+import type { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore, type PackStore } from '../../net/rpc/packs.ts';
@@ -29,6 +31,7 @@ import type { Snapshots } from './snapshots/snapshots.ts';
 import { HistoryOnScribes } from './stored-history.ts';
 import { SupervisedService, type Supervision } from './supervised-service.ts';
 
+const CHECK_ALARMS_MILLIS = 1000;
 const LOCAL_READ_MILLIS = 10_000;
 const FINITE = rule('a finite number', Number.isFinite);
 
@@ -39,6 +42,7 @@ export class Services {
   readonly #snapshots: Snapshots;
   readonly #scheduler: SnapshotScheduler;
   readonly #supervision: Supervision;
+  readonly #alarmChecks: PeriodicTask;
   #running: readonly SupervisedService[] = [];
 
   constructor(worker: RunningWorker, snapshots: Snapshots, scheduler: SnapshotScheduler) {
@@ -54,6 +58,9 @@ export class Services {
       contextOf: (signal, name) => this.#contextOf(signal, name),
       requestReport: () => worker.host.requestReport(),
     };
+    this.#alarmChecks = periodicJob(worker.alarms, 'it cannot check its services', CHECK_ALARMS_MILLIS, async () =>
+      this.#checkAlarms(),
+    );
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
@@ -136,9 +143,11 @@ export class Services {
     return null;
   }
 
+  /** Also brings the alarms of the services up to date, so that a status agrees with the alarms beside it. */
   statuses(): readonly (readonly [name: string, status: ServiceStatus])[] {
+    this.#checkAlarms();
     return this.#running.flatMap((service) => {
-      const status = service.status(this.#admission.isHolding);
+      const status = service.status();
       return status === undefined ? [] : [[service.name, status] as const];
     });
   }
@@ -165,10 +174,15 @@ export class Services {
   }
 
   async stop(): Promise<void> {
+    this.#alarmChecks.stop();
     const stopping = this.#running.map((service) => service.stop());
     this.#bodySpace.stop();
     this.#admission.resume(); // the driver, which stops next, answers what was held
     await Promise.all(stopping);
+  }
+
+  #checkAlarms(): void {
+    for (const service of this.#running) service.checkAlarms(this.#admission.isHolding);
   }
 
   #whyNoBody(proposal: Proposal, { length, pieces }: Body): ScriptoriumError | null {

@@ -28,7 +28,7 @@ const HANG_MILLIS = 30_000;
 const HELD_MILLIS = 10_000;
 const STOP_MILLIS = 5000;
 const MAX_STATUS_BYTES = 64 * 1024;
-/** The other errors of a call tell of the cluster, such as a lost quorum, and have findings of their own. */
+/** The other errors of a call tell of the cluster, such as a lost quorum, and have alarms of their own. */
 const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
 /** With these, stored data could not be read. */
 const READ_FAULTS: readonly ErrorCode[] = ['CORRUPT', 'IO_ERROR', 'STORE_FAILED'];
@@ -186,14 +186,24 @@ export class SupervisedService {
     });
   }
 
-  /** `isHolding`: whether commands wait now. */
-  status(isHolding = false): ServiceStatus | undefined {
-    const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
+  /** Raises and clears the alarms that no event announces: its own, and those about it. `isHolding`: whether commands wait now. */
+  checkAlarms(isHolding: boolean): void {
+    if (this.#isStopped) return;
+    const { alarms, clock } = this.#parts;
+    try {
+      atOnce(this.hooks?.checkAlarms?.());
+    } catch (error) {
+      this.#noteFault('checkAlarms', error);
+    }
     if (this.#instance?.waker.isHanging === true) this.#noteFault('wake', 'it does not end');
     const refusal = this.#refusal;
-    if (!isHolding || refusal === null || this.#parts.clock.now() - refusal.since < HELD_MILLIS) return own;
-    const held = { ...HELD_WRITES, what: `the service ${this.name} admits no commands`, detail: shown(refusal.why) };
-    return { ...own, findings: [...(own?.findings ?? []), held] };
+    const isHeld = isHolding && refusal !== null && clock.now() - refusal.since >= HELD_MILLIS;
+    const message = isHeld ? `the service ${this.name} admits no commands` : null;
+    alarms.update(HELD_WRITES, message, { key: this.name, cause: refusal?.why });
+  }
+
+  status(): ServiceStatus | undefined {
+    return this.#dataOf<ServiceStatus>('status', OWN_STATUS);
   }
 
   metrics(): readonly ServiceMetric[] {
@@ -212,6 +222,7 @@ export class SupervisedService {
     this.#isStopped = true;
     this.#cancelRestart?.();
     this.#readTimer.stop();
+    this.#parts.alarms.clear(HELD_WRITES, this.name);
     return this.#end();
   }
 

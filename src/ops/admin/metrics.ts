@@ -2,14 +2,15 @@
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import type { Alarm, AlarmKind } from '../../base/alarms/alarms.ts';
 import { SERVER_ALARMS } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
-import { counter, gauge, type MetricSample, possibleFindings, type ServiceMetric } from '../../net/status/services.ts';
+import { counter, gauge, type MetricSample, type ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
-import { FINDINGS, type Finding } from '../operator/health/findings.ts';
+import { JUDGED_ALARMS } from '../operator/health/kinds.ts';
 import { histogram, type Metric, withLabels } from './exposition.ts';
 
 export const eventLoopMetric = (): Metric =>
@@ -148,16 +149,22 @@ export function scribeMetrics(
   ];
 }
 
-/** What is looked for and not found counts 0, so that its series exists before the first alert. */
-function countsOf(findings: readonly Finding[], own: WorkerStatus): readonly MetricSample[] {
-  const builtIn = Object.entries(FINDINGS).map(([code, { severity }]) => ({ code, severity }));
+/** The alarms of the whole cluster, and the kinds that this worker and its services look for. */
+interface ClusterAlarms {
+  readonly raised: readonly Alarm[];
+  readonly kinds: readonly AlarmKind[];
+}
+
+/** A kind that is not raised counts 0, so that its series exists before the first alert. */
+function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
+  const builtIn = Object.entries(JUDGED_ALARMS).map(([code, { severity }]) => ({ code, severity }));
   const counts = new Map<string, MetricSample>();
-  const add = ({ code, severity }: Pick<Finding, 'code' | 'severity'>, count: number): void => {
+  const add = ({ code, severity }: Pick<Alarm, 'code' | 'severity'>, count: number): void => {
     const key = `${severity} ${code}`;
     counts.set(key, { labels: { code, severity }, value: (counts.get(key)?.value ?? 0) + count });
   };
-  for (const possible of [...builtIn, ...SERVER_ALARMS, ...possibleFindings(own)]) add(possible, 0);
-  for (const finding of findings) add(finding, 1);
+  for (const possible of [...builtIn, ...SERVER_ALARMS, ...kinds]) add(possible, 0);
+  for (const alarm of raised) add(alarm, 1);
   return [...counts.values()];
 }
 
@@ -165,7 +172,7 @@ export function workerMetrics(
   status: WorkerStatus,
   metrics: WorkerMetrics,
   certificate: Certificate | null,
-  findings: readonly Finding[] | null,
+  alarms: ClusterAlarms | null,
   ofServices: readonly ServiceMetric[],
 ): readonly Metric[] {
   const { workerId: id, tailIndex, commitIndex, memory } = status;
@@ -220,9 +227,9 @@ export function workerMetrics(
       status.snapshots.failures,
     ),
     gauge(
-      'scriptorium_findings',
-      'Findings about the whole cluster, by code and severity. Only on the leader.',
-      findings === null ? [] : countsOf(findings, status),
+      'scriptorium_alarms',
+      'Alarms in the whole cluster, by code and severity. Only on the leader.',
+      alarms === null ? [] : countsOf(alarms),
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
     ...ofServices,

@@ -49,9 +49,10 @@ export function adminOfWorker(
     }),
     metrics: async () => {
       // Only the leader asks the others, so that a scrape of all servers costs one poll, and each alert fires once.
-      const findings = node.status().role === 'leader' ? (await overview()).findings : null;
+      const leads = node.status().role === 'leader';
+      const alarms = leads ? { raised: (await overview()).alarms, kinds: node.alarms.kinds } : null;
       const ofServices = [...Object.values(ports).flatMap((port) => port.metrics()), ...node.serviceMetrics()];
-      return workerMetrics(node.status(), node.metrics, security.credentials, findings, ofServices);
+      return workerMetrics(node.status(), node.metrics, security.credentials, alarms, ofServices);
     },
     cluster: dashboardOf(overview),
   };

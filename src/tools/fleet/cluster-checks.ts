@@ -34,7 +34,7 @@ export async function whyNotHealthy(workers: readonly string[], waitMillis: numb
     const cluster = await watch.poll({ access, scribes: access.scribes, workers });
     const wrong = judge({ cluster }).filter(({ severity }) => severity === 'bad');
     const silent = cluster.unreachableWorkers.map((address) => `the worker at ${address} does not answer`);
-    const [why = null] = [...wrong.map(({ where, what }) => `${where}: ${what}`), ...silent];
+    const [why = null] = [...wrong.map(({ subject, message }) => `${subject}: ${message}`), ...silent];
     if (why === null || performance.now() >= end) return why;
     await pause(POLL_MILLIS);
   }

@@ -23,7 +23,7 @@ for (const [options, message] of FLAWED)
     const { failures, lastError } = worker.status().snapshots;
     assert.equal(failures, 1);
     assert.match(lastError ?? '', message);
-    assert.match(lastError ?? '', /^[A-Z_]+: /, 'findings and reports show only this code');
+    assert.match(lastError ?? '', /^[A-Z_]+: /, 'alarms and reports show only this code');
   });
 
 test('a follower proves its snapshot with the queries that only the leader was asked', async (context) => {

@@ -28,5 +28,5 @@ test('a status that makes no sense is an alarm, and the leader asks again', asyn
   context.after(() => comparison.stop());
   await worker.answerStatus({ digests: 5 });
   await worker.request();
-  assert.match(`${alarms.list()[0]?.what}`, /cannot compare/);
+  assert.match(`${alarms.list()[0]?.message}`, /cannot compare/);
 });

@@ -39,10 +39,11 @@ function supervise(factory: (worker: BuiltInContext) => unknown) {
   };
   const read = async () => await service.read(BYTE, { timeoutMillis: 1000 });
   const fault = (wanted = 'failed-service'): string => {
+    service.checkAlarms(false);
     service.status();
     return alarms.list().find(({ code }) => code === wanted)?.detail ?? '';
   };
-  return { service, world, pass, read, fault };
+  return { service, alarms, world, pass, read, fault };
 }
 
 for (const fails of [throws, rejects])
@@ -138,7 +139,8 @@ test('only a leader is woken: once if that succeeds, again if it fails, and neve
 test('a status or metrics that would break their readers are left out', () => {
   const shapes = [
     { figures: { big: 1n } },
-    { findings: [null] },
+    { tiles: [null] },
+    { alarms: [] },
     { lines: ['x'.repeat(2 ** 20)] },
     [{ name: 'm' }],
     [gauge('a-b', '', 1)],
@@ -162,17 +164,36 @@ test('whoever asks for the live packs gets an error if the hook fails or hangs, 
 
 test('a service shows once it has admitted nothing for a while, as long as commands wait', async () => {
   let why: string | null = 'full';
-  const { service, pass } = supervise(() => ({ admit: () => why }));
-  const shown = (isHolding = true) => service.status(isHolding)?.findings?.map(({ code, detail }) => [code, detail]);
+  const { service, alarms, pass } = supervise(() => ({ admit: () => why }));
+  const shown = (isHolding = true) => {
+    service.checkAlarms(isHolding);
+    return alarms.list().map(({ code, detail }) => [code, detail]);
+  };
   service.admit(1);
   await pass(9999);
   service.admit(1);
-  assert.equal(shown(), undefined);
+  assert.deepEqual(shown(), []);
   await pass(1);
-  assert.deepEqual([shown(), shown(false)], [[['held-writes', 'full']], undefined]);
+  assert.deepEqual([shown(), shown(false)], [[['held-writes', 'full']], []]);
   why = null;
   service.admit(1);
-  assert.equal(shown(), undefined);
+  assert.deepEqual(shown(), []);
+});
+
+test('the alarm about held writes ends when its service is stopped', async () => {
+  const { service, alarms, pass } = supervise(() => ({ admit: () => 'full' }));
+  service.admit(1);
+  await pass(10_000);
+  service.checkAlarms(true);
+  assert.equal(alarms.list().length, 1);
+  await service.stop();
+  service.checkAlarms(true);
+  assert.deepEqual(alarms.list(), []);
+});
+
+test('a hook checkAlarms that fails raises an alarm itself', () => {
+  for (const fails of [throws, rejects])
+    assert.match(supervise(() => ({ checkAlarms: fails })).fault(), /^checkAlarms: /);
 });
 
 test('no service keeps its worker from stopping', async () => {

@@ -12,7 +12,7 @@ const MARKUP = '<img src=x onerror="document.title=1">';
 const FIGURES: OverviewText = {
   clusterId: 'c1',
   health: 'warning',
-  problems: [`scribe b: slow ${MARKUP}`],
+  alarms: [`scribe b: slow ${MARKUP}`],
   figures: [
     { label: 'Leader', value: 'w2', note: 'for 1 min', health: 'good', ageMillis: 60_000 },
     { label: 'Last failover', value: '1 min ago', note: 'w2 leads instead of w1', health: 'good', ageMillis: 60_000 },

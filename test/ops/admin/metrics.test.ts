@@ -5,9 +5,10 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { logsMetrics, logsStatus } from '../../../src/apps/logs/server/status.ts';
+import { logsMetrics, logsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
 import { comparisonMetrics } from '../../../src/apps/redis/status.ts';
 import { httpMetrics } from '../../../src/apps/streams/http/port.ts';
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { gauge } from '../../../src/net/status/services.ts';
@@ -43,11 +44,13 @@ function print(): Promise<string> {
     ...{ bufferedBytes: 0, unsentBytes: 0, slowClients: 0 },
   });
   const services = { logs: logsStatus(logs) };
+  const alarms = new Alarms(silentLogger);
+  updateLogsAlarms(alarms, logs, true);
   const worker = workerMetrics(
     madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services }),
     record,
     { endsMillis: 9000 },
-    judge({ cluster: madeUpCluster({ quorum: false }) }),
+    { raised: judge({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
     [
       ...logsMetrics(logs, 0),
       ...archiveMetrics(undefined),
@@ -74,7 +77,7 @@ describe('the metrics', () => {
   });
 
   test('count what the judge finds', () => {
-    const { samples } = families.find(({ name }) => name === 'scriptorium_findings')!;
+    const { samples } = families.find(({ name }) => name === 'scriptorium_alarms')!;
     const bad = samples.filter(({ labels, value }) => labels.severity === 'bad' && value > 0);
     assert.deepEqual(
       bad.map(({ labels, value }) => [labels.code, value]),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { serveAdmin } from '../../../src/index.ts';
-import { counter, type Service } from '../../../src/service.ts';
+import { type AlarmKind, counter, type ServiceFactory } from '../../../src/service.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
 import { parseExposition } from './exposition-parser.ts';
@@ -23,10 +23,16 @@ test('an embedded worker has metrics and probes, and shows them to strangers onl
   await assert.rejects(serveAdmin({} as never, { host, port: 0 }), { code: 'BAD_OPTION', message: /node\.admin/ });
 });
 
-const mail = (): Service => ({
+const LATE_MAIL: AlarmKind = { code: 'late-mail', severity: 'warning', costs: 'users wait', remedy: 'hurry' };
+const LOST_MAIL: AlarmKind = { ...LATE_MAIL, code: 'lost-mail' };
+
+const mail: ServiceFactory = ({ alarms }) => ({
+  checkAlarms() {
+    alarms.update(LATE_MAIL, 'mail is late');
+    alarms.update(LOST_MAIL, null);
+  },
   status: () => ({
     figures: { sent: 3 },
-    findings: [{ code: 'late-mail', severity: 'warning', what: 'mail is late', costs: 'users wait', remedy: 'hurry' }],
     tiles: [{ label: 'Mail', value: '3', note: 'sent', health: 'good' }],
   }),
   metrics: () => [counter('mail_sent_total', 'Mails that were sent.', 3)],
@@ -43,11 +49,12 @@ test("a user's service shows in the metrics, the dashboard and commands that lac
 
   const metrics = await get('/metrics');
   assert.match(metrics, /^mail_sent_total 3$/m);
-  assert.match(metrics, /^scriptorium_findings\{code="late-mail",severity="warning"\} 1$/m);
+  assert.match(metrics, /^scriptorium_alarms\{code="late-mail",severity="warning"\} 1$/m);
+  assert.match(metrics, /^scriptorium_alarms\{code="lost-mail",severity="warning"\} 0$/m);
   assert.equal(JSON.parse(await get('/cluster')).figures.at(-1).label, 'Mail');
   assert.match(await run('status'), /^mail: sent 3$/m);
   assert.match(
     await run('check'),
-    /^warning: late-mail: worker w: mail is late\. Cost: users wait\. Remedy: hurry\.$/m,
+    /^warning: late-mail: worker w: mail is late\. Cost: users wait\. Remedy: hurry\. Since \d{4}-\S+Z\.$/m,
   );
 });

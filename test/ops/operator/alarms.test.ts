@@ -117,7 +117,7 @@ test('a withdrawn certificate is named as the reason, by its holder and by the j
   const opened = await openSecurity(ofOperator);
   context.after(opened.release);
   const contacts = { access: { clusterId, security: opened.security }, scribes: [scribe.address], workers: [] };
-  assert.match((await finds(contacts, 'refused-certificate')).what, /of scribe .* was withdrawn/);
+  assert.match((await finds(contacts, 'refused-certificate')).message, /of scribe .* was withdrawn/);
   writeFileSync(join(ofScribe, 'tls.key'), 'half a key');
   await until('the file to show', () => scribe.status().alarms?.find(({ code }) => code === 'unusable-file'));
 });

@@ -2,35 +2,38 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { logsStatus } from '../../../src/apps/logs/server/status.ts';
-import { ACCEPTED_DIFFERENCE, differenceFinding } from '../../../src/apps/redis/status.ts';
+import { type LogsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
+import { ACCEPTED_DIFFERENCE, updateDifferenceAlarm } from '../../../src/apps/redis/status.ts';
 import { FAILED_REQUEST } from '../../../src/apps/streams/http/calls.ts';
 import { ENDING_HTTP_CERTIFICATE } from '../../../src/apps/streams/http/port.ts';
-import { rollbackStatus } from '../../../src/apps/typed/rollback/service.ts';
-import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
+import { updateRollbackAlarm } from '../../../src/apps/typed/rollback/service.ts';
+import { type TimersStatus, updateTimersAlarms } from '../../../src/apps/typed/timers/status.ts';
+import { type AlarmKind, Alarms } from '../../../src/base/alarms/alarms.ts';
 import { FAILED_SERVICE, SERVER_ALARMS } from '../../../src/base/alarms/kinds.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
 import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
-import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
 import { OTHER_HISTORY } from '../../../src/ops/archive/service/claim.ts';
 import {
   type ArchiveProgress,
-  archiveStatus,
+  type ArchiveStatus,
   FAILING_ARCHIVE,
   LOST_HISTORY,
   UNREACHABLE_ARCHIVE,
+  updateArchiveAlarms,
 } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
-import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
+import { JUDGED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import { lastingOf } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
 import { DETAILS, problemFields } from './status-fields.ts';
 
 const DAY_MILLIS = 24 * 3_600_000;
@@ -167,26 +170,35 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a worker that was taken away long ago': alone('worker', 3_600_000),
 };
 
-const running = (service: ServiceStatus): Partial<WorkerStatus> => ({ services: { service } });
+/** The part of a server's status that follows if `raise` is given its list of alarms. */
+function raising(raise: (alarms: Alarms) => void) {
+  const alarms = new Alarms(silentLogger, new ManualClock());
+  raise(alarms);
+  return { alarms: alarms.list() };
+}
+const raised = (kind: AlarmKind, message: string) => raising((alarms) => alarms.raise(kind, message));
+const withArchive = (archive: ArchiveStatus) => raising((alarms) => updateArchiveAlarms(alarms, archive));
+const withLogs = (logs: LogsStatus) => raising((alarms) => updateLogsAlarms(alarms, logs, true));
+const withTimers = (timers: TimersStatus) => raising((alarms) => updateTimersAlarms(alarms, timers, true));
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
 const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
 const SCRUB = { passed: 0, mended: 0, damaged: 0, missing: 0, lostPacks: 0, fault: 'quoted' };
 const LOGS = { count: 1, bytes: 1, largest: [], busiest: [] };
 const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({
-  w1: running(archiveStatus({ ...ARCHIVE, progress: { ...PROGRESS, ...more } })),
+  w1: withArchive({ ...ARCHIVE, progress: { ...PROGRESS, ...more } }),
 });
 const GROUP = { log: 'l', name: 'g', floor: 0, lag: 1, pending: 1, trimmed: 0, refused: 0, deadLetters: 1 };
 const consuming = (more: object): Planted => ({
-  w1: running(logsStatus({ ...LOGS, groups: { count: 1, lagging: [{ ...GROUP, ...more }] } })),
+  w1: withLogs({ ...LOGS, groups: { count: 1, lagging: [{ ...GROUP, ...more }] } }),
 });
-const SOUND_SERVICES = {
-  logs: logsStatus(LOGS),
-  timers: timersStatus(TIMERS),
-  rollback: rollbackStatus([]),
-  archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
-};
-/** What is reported to a server's list, and needs no rule. */
+/** The list of a worker whose services have checked sound figures. It knows all kinds that they look for. */
+const SOUND_SERVICES = new Alarms(silentLogger);
+updateLogsAlarms(SOUND_SERVICES, LOGS, true);
+updateTimersAlarms(SOUND_SERVICES, TIMERS, true);
+updateRollbackAlarm(SOUND_SERVICES, [], true);
+updateArchiveAlarms(SOUND_SERVICES, { ...ARCHIVE, progress: PROGRESS });
+/** What a server raises at an event. */
 const REPORTED = [
   ...SERVER_ALARMS,
   ACCEPTED_DIFFERENCE,
@@ -197,14 +209,14 @@ const REPORTED = [
   OTHER_HISTORY,
   UNREACHABLE_ARCHIVE,
 ];
-const OF_SERVICES = [...REPORTED, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
-const ALL_FINDINGS = {
-  ...FINDINGS,
+const OF_SERVICES = [...REPORTED, ...SOUND_SERVICES.kinds];
+const ALL_JUDGED_ALARMS = {
+  ...JUDGED_ALARMS,
   ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
 };
-const FAILING = { ...FAILED_SERVICE, what: 'the service mail fails' };
+const FAILING = raised(FAILED_SERVICE, 'the service mail fails').alarms[0]!;
 
-/** What is planted, and what must be found: its code, where, and something of what is said. */
+/** What is planted, and what must be found: its code, its subject, and a part of its message. */
 const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = [
   [
     'a slow disk',
@@ -328,11 +340,9 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   [
     "an engine that differs from the leader's",
     {
-      w2: {
-        services: {
-          comparison: { findings: [differenceFinding('w2', { changes: 1, difference: { index: 7, what: 'a key' } })] },
-        },
-      },
+      w2: raising((alarms) =>
+        updateDifferenceAlarm(alarms, 'w2', { changes: 1, difference: { index: 7, what: 'a key' } }),
+      ),
     },
     'different-states',
     'the cluster',
@@ -413,26 +423,20 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
   [
     'packs that fail',
-    { w1: running(logsStatus({ ...LOGS, packingError: 'packing: no space' })) },
+    { w1: withLogs({ ...LOGS, packingError: 'packing: no space' }) },
     'failing-packing',
     'the cluster',
     /packing named logs fails/,
   ],
-  [
-    'a hold',
-    { w1: running(logsStatus({ ...LOGS, isHeld: true })) },
-    'held-expiry',
-    'the cluster',
-    /held since a restore/,
-  ],
+  ['a hold', { w1: withLogs({ ...LOGS, isHeld: true }) }, 'held-expiry', 'the cluster', /held since a restore/],
   [
     'a timer that is late',
-    { w1: running(timersStatus({ ...TIMERS, lateMillis: 12_000 })) },
+    { w1: withTimers({ ...TIMERS, lateMillis: 12_000 }) },
     'late-timers',
     'the cluster',
     /a timer is late by 12/,
   ],
-  ['a service that fails', { w2: running({ findings: [FAILING] }) }, 'failed-service', 'worker w2', /mail/],
+  ['a service that fails', { w2: { alarms: [FAILING] } }, 'failed-service', 'worker w2', /mail/],
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
   ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
   [
@@ -443,16 +447,10 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /2 damaged/,
   ],
   ['a lost pack', archiving({ scrub: { ...SCRUB, lostPacks: 1 } }), 'lost-pack', 'the cluster', /1 pack/],
-  [
-    'a missing key',
-    { w2: running(archiveStatus({ ...ARCHIVE, key: 'missing' })) },
-    'no-archive-key',
-    'worker w2',
-    /key/,
-  ],
+  ['a missing key', { w2: withArchive({ ...ARCHIVE, key: 'missing' }) }, 'no-archive-key', 'worker w2', /key/],
   [
     'another archive',
-    { w2: running(archiveStatus({ ...ARCHIVE, wanted: { url: '/b' } })) },
+    { w2: withArchive({ ...ARCHIVE, wanted: { url: '/b' } }) },
     'other-archive',
     'worker w2',
     /another/,
@@ -490,22 +488,24 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     (kind) =>
       [
         `the alarm ${kind.code}`,
-        { b: { alarms: [{ ...kind, what: 'it' }] } },
+        { b: raised(kind, 'it') },
         kind.code,
         kind.scope === 'cluster' ? 'the cluster' : 'scribe b',
         /it/,
       ] as const,
   ),
-  [
-    'failed timers',
-    { w1: running(timersStatus({ ...TIMERS, unresolved: 2 })) },
-    'failed-timers',
-    'the cluster',
-    /2 timers/,
-  ],
+  ['failed timers', { w1: withTimers({ ...TIMERS, unresolved: 2 }) }, 'failed-timers', 'the cluster', /2 timers/],
   [
     'calls that a rollback would lose',
-    { w1: running(rollbackStatus([{ version: 1, code: null, untilMillis: 0, bytes: 9, recorded: 1, unrecorded: 1 }])) },
+    {
+      w1: raising((alarms) =>
+        updateRollbackAlarm(
+          alarms,
+          [{ version: 1, code: null, untilMillis: 0, bytes: 9, recorded: 1, unrecorded: 1 }],
+          true,
+        ),
+      ),
+    },
     'lossy-rollback',
     'the cluster',
     /version 1/,
@@ -561,12 +561,12 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
 
 const each = (type: string, plant: (change: object) => Planted, values: object) =>
   Object.entries(values).map(([field, value]) => [`${type}.${field}`, plant({ [field]: value })] as const);
-const timing = (change: object): Planted => ({ w1: running(timersStatus({ ...TIMERS, ...change })) });
+const timing = (change: object): Planted => ({ w1: withTimers({ ...TIMERS, ...change }) });
 
 /** For each field of a status that can hold a problem: a sound cluster in which only that field does. */
 const PROBLEMS = new Map([
   ...each('ArchiveProgress', archiving, { gaps: [{ from: 1, to: 2 }], lagMillis: 60_000 }),
-  ...each('ArchiveStatus', (it) => ({ w2: running(archiveStatus({ ...ARCHIVE, ...it })) }), {
+  ...each('ArchiveStatus', (it) => ({ w2: withArchive({ ...ARCHIVE, ...it }) }), {
     isReadOnly: true,
     key: 'unused',
     setting: null,
@@ -580,7 +580,7 @@ const PROBLEMS = new Map([
     version: '0.0.1',
   }),
   ...each('LinksStatus', (it) => ({ w1: { links: { ...linksTo(SOUND), ...it } } }), { peers: [] }),
-  ...each('LogsStatus', (it) => ({ w1: running(logsStatus({ ...LOGS, ...it })) }), { isHeld: true, packingError: 'x' }),
+  ...each('LogsStatus', (it) => ({ w1: withLogs({ ...LOGS, ...it }) }), { isHeld: true, packingError: 'x' }),
   ...each('ObjectsStatus', (it) => ({ b: objects(it) }), { damaged: [SNAPSHOT], missing: [SNAPSHOT] }),
   ...each('PacksStatus', (it) => ({ b: packs(it) }), { damaged: 1, isFull: true, missing: 1 }),
   ...each('ScribeStatus', (b) => ({ b }), {
@@ -614,17 +614,17 @@ const PROBLEMS = new Map([
 
 describe('the judge', () => {
   test('finds nothing wrong with a sound cluster', () => {
-    assert.deepEqual(judge(factsWith({ w1: { services: SOUND_SERVICES } })), []);
+    assert.deepEqual(judge(factsWith({ w1: { alarms: SOUND_SERVICES.list() } })), []);
   });
 
-  for (const [fault, planted, code, where, what] of FAULTS)
+  for (const [fault, planted, code, subject, message] of FAULTS)
     test(`finds ${fault}, and nothing else`, () => {
       const found = judge(factsWith(planted));
       assert.deepEqual(
-        found.map((one) => [one.code, one.where]),
-        [[code, where]],
+        found.map((one) => [one.code, one.subject]),
+        [[code, subject]],
       );
-      assert.match(found[0]!.what, what);
+      assert.match(found[0]!.message, message);
     });
 
   for (const [what, planted] of Object.entries(HARMLESS))
@@ -642,7 +642,7 @@ describe('the judge', () => {
     const lasting = (...polls: readonly Planted[]) =>
       lastingOf(polls.map((planted) => judge(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
     const failing = (lagMillis: number) => ({
-      w1: { ...archiving({ lagMillis }).w1, alarms: [{ ...FAILING_ARCHIVE, what: 'archiving fails' }] },
+      w1: { alarms: [...archiving({ lagMillis }).w1!.alarms!, ...raised(FAILING_ARCHIVE, 'archiving fails').alarms] },
     });
     assert.deepEqual(lasting(failing(9000), failing(11_000)), ['failing-archive']);
     const [low, full] = [{ b: { freeBytes: 1 } }, { b: { noSpace: true, shortage: 'NO_SPACE' } }] as const;
@@ -660,36 +660,52 @@ describe('the judge', () => {
   });
 
   test('leaves out the malformed status of a service, but not one with the fields of a later version', () => {
-    const mail = { figures: { sent: 3, by: {} }, findings: [{ ...FAILING, later: 1 }], later: 1 };
-    const malformed = [
-      null,
-      'text',
-      { findings: [null] },
-      { findings: [{ ...FAILING, what: {} }] },
-      { lines: 'text' },
-      { tables: [{}] },
-    ];
+    const mail = { figures: { sent: 3, by: {} }, later: 1 };
+    const malformed = [null, 'text', { lines: 'text' }, { tables: [{}] }];
     const facts = factsWith({ w2: { services: { ...malformed, mail } as never } });
-    assert.deepEqual(judge(facts), [{ ...FAILING, where: 'worker w2', server: 'worker w2' }]);
     assert.deepEqual(describeServices(facts.cluster.workers), { lines: ['mail: sent 3'], tiles: [], tables: [] });
+  });
+
+  test('leaves out a malformed alarm, but not one with the fields of a later version', () => {
+    const changes = [
+      { message: {} },
+      { severity: 'fatal' },
+      { sinceMillis: 1e300 },
+      { sinceMillis: 'now' },
+      { later: 1 },
+    ];
+    const alarms = [null, ...changes.map((change) => ({ ...FAILING, ...change }))] as never;
+    assert.deepEqual(judge(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+  });
+
+  test('does not let a server raise an alarm in the name of another', () => {
+    const alarms = [{ ...FAILING, subject: 'scribe a', server: 'scribe a', state: 'fenced' }];
+    assert.deepEqual(judge(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+  });
+
+  test('bounds the number and the texts of the alarms of a peer', () => {
+    const alarms = Array(5000).fill({ ...FAILING, remedy: '\n'.repeat(5000) });
+    const found = judge(factsWith({ w2: { alarms } }));
+    assert.equal(found.length, 2048);
+    assert.equal(found[0]!.remedy, ' '.repeat(1000));
   });
 
   test('shows every problem that a status can hold', () => {
     assert.deepEqual(problemFields().toSorted(), [...PROBLEMS.keys()].toSorted());
     for (const [field, planted] of PROBLEMS) assert.ok(judge(factsWith(planted)).length > 0, `nothing shows ${field}`);
-    for (const code of Object.values(DETAILS)) assert.ok(code in ALL_FINDINGS, code);
+    for (const code of Object.values(DETAILS)) assert.ok(code in ALL_JUDGED_ALARMS, code);
   });
 
-  test('has a test for each finding', () => {
+  test('has a test for each alarm', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));
     for (const problem of PROBLEMS.values()) for (const { code } of judge(factsWith(problem))) planted.add(code);
-    assert.deepEqual([...planted].toSorted(), Object.keys(ALL_FINDINGS).toSorted());
+    assert.deepEqual([...planted].toSorted(), Object.keys(ALL_JUDGED_ALARMS).toSorted());
   });
 
   test('takes this machine for wrong if all others agree', () => {
     const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
     assert.deepEqual(
-      judge(factsWith({ clocks })).map(({ where, what }) => [where, what]),
+      judge(factsWith({ clocks })).map(({ subject, message }) => [subject, message]),
       [['clock of this machine', 'it is 1 min 30 s ahead of the others']],
     );
   });
@@ -699,6 +715,6 @@ describe('the judge', () => {
       const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
       return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
     });
-    assert.deepEqual(Object.fromEntries(told), ALL_FINDINGS);
+    assert.deepEqual(Object.fromEntries(told), ALL_JUDGED_ALARMS);
   });
 });

@@ -65,7 +65,7 @@ describe('the overview', () => {
     assert.deepEqual([leader?.id, leader?.change?.ageMillis], ['w2', 60_000]);
     assert.deepEqual([lastFailover?.from, lastFailover?.to, lastFailover?.gapMillis], ['w1', 'w2', 300]);
     // The worker that led before has not come back.
-    assert.deepEqual([health, describeOverview(overview).problems], ['bad', [GONE]]);
+    assert.deepEqual([health, describeOverview(overview).alarms], ['bad', [GONE]]);
   });
 
   test('does not call it a failover if leadership was handed over', () => {
@@ -106,7 +106,7 @@ describe('the overview', () => {
     const overview = overviewOf(cluster(leaderSince('elected'), [scribe('a'), silent, scribe('c')]));
     const { scribes } = overview;
     assert.deepEqual([scribes[1]?.health, scribes[1]?.why], ['bad', `it does not answer at b:1: ${silent.why}`]);
-    assert.deepEqual(describeOverview(overview).problems, [GONE, 'scribe b: unreachable']);
+    assert.deepEqual(describeOverview(overview).alarms, [GONE, 'scribe b: unreachable']);
   });
 
   test('tells of each outage once, with its length', () => {

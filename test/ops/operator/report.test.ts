@@ -5,15 +5,21 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { servicesStatus } from '../../../src/net/status/services.ts';
-import { explain } from '../../../src/ops/operator/health/findings.ts';
+import { alarm } from '../../../src/ops/operator/health/kinds.ts';
 import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
-import { madeUpCluster, madeUpWorker } from '../../harness/made-up-status.ts';
+import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 test('a report has what was found, but no text of errors that may quote commands, and no digests', async () => {
   const directory = temporaryDirectory();
   const path = join(directory, 'report.json');
+  const slow = alarm('slow-disk', {
+    subject: 'disk of scribe a',
+    message: 'a small write takes 64 ms',
+    detail: 'hunter2',
+  });
   const worker = madeUpWorker({
+    alarms: [slow],
     notReady: 'HALTED: the state machine does not get past the entry at index 7 (TypeError: hunter2)',
     snapshots: { lastError: 'BAD_SNAPSHOT: hunter2', failures: 1, logBytes: null },
     deploy: { wanted: 'ab', refusal: 'hunter2' },
@@ -23,19 +29,17 @@ test('a report has what was found, but no text of errors that may quote commands
     ),
   });
   const verdict = {
-    findings: [
-      explain({ code: 'slow-disk', where: 'disk of scribe a', what: 'a small write takes 64 ms', detail: 'hunter2' }),
-    ],
+    alarms: [slow],
     unknown: [],
-    cluster: madeUpCluster({ workers: [worker] }),
+    cluster: madeUpCluster({ scribes: [madeUpScribe({ alarms: [slow] })], workers: [worker] }),
     diskTimes: { a: { p50Micros: 64_000, maxMicros: 70_000 } },
   };
   await writeReport(path, verdict, null);
   const text = readFileSync(path, 'utf8');
   assert.ok(!text.includes('hunter2'), text);
-  const { version, findings, cluster, diskTimes } = JSON.parse(text);
+  const { version, alarms, cluster, diskTimes } = JSON.parse(text);
   assert.match(version, /^\d+\.\d+\.\d+/);
-  assert.equal(findings[0].code, 'slow-disk');
+  assert.equal(alarms[0].code, 'slow-disk');
   assert.equal(cluster.workers[0].notReady, 'HALTED');
   assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.figures.count], [3, 3]);
   assert.equal(diskTimes.a.p50Micros, 64_000);

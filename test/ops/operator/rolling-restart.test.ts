@@ -12,10 +12,10 @@ const machine = { module: new URL('../../node/machine/machines/recorder.js', imp
 test('a rolling restart waits for a scribe and for a worker that are not back', async (context) => {
   const rig = await startRig(context, { scribes: 3 });
   const { scribes } = rig.contacts;
-  const findings = async () => judge({ cluster: await new ClusterWatch().poll({ scribes, workers: [] }) });
+  const alarms = async () => judge({ cluster: await new ClusterWatch().poll({ scribes, workers: [] }) });
   const untilFound = (wanted: string) =>
-    until(wanted, async () => (await findings()).some(({ code }) => code === wanted) || undefined);
-  const untilHealthy = () => until('health', async () => healthOf(await findings()) !== 'bad' || undefined);
+    until(wanted, async () => (await alarms()).some(({ code }) => code === wanted) || undefined);
+  const untilHealthy = () => until('health', async () => healthOf(await alarms()) !== 'bad' || undefined);
 
   const first = rig.scribes[0]!;
   assert.equal(first.status().notReady, 'it hears from no leader');
@@ -24,7 +24,7 @@ test('a rolling restart waits for a scribe and for a worker that are not back', 
 
   await first.stop();
   const { index } = await worker.propose(Buffer.from('missed'), { deadlineMillis: 600_000 });
-  assert.equal(healthOf(await findings()), 'bad');
+  assert.equal(healthOf(await alarms()), 'bad');
   const again = await rig.startScribe(0);
   await until('the scribe to be ready', () => again.status().notReady === null || undefined);
   assert.ok(again.status().durableIndex >= index);

@@ -1,4 +1,4 @@
-/** The fields of the statuses, and which of them tell of no problem by themselves. Every other one must lead to a finding. */
+/** The fields of the statuses, and which of them tell of no problem by themselves. Every other one must lead to an alarm. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../../harness/root.ts';
@@ -32,7 +32,7 @@ const FIGURES: Readonly<Record<string, string>> = {
     settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
-/** These only tell more of a problem, or tell it a few seconds earlier. The finding comes from another field, or from an alarm. */
+/** These only tell more of a problem, or tell it a few seconds earlier. The alarm follows from another field, or a server raises it. */
 export const DETAILS: Readonly<Record<string, string>> = {
   'ArchiveProgress.lastError': 'failing-archive',
   'ArchiveStatus.isReachable': 'unreachable-archive',

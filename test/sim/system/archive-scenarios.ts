@@ -139,8 +139,8 @@ export async function archive(world: World): Promise<void> {
     await witness.demandWrites(2 * ROUND, 'store-hinders', 20_000);
     await disturb(scene);
     await witness.demandWrites(ROUND / 2, PROGRESS);
-    const isTold = await world.until(15_000, async () => (await cluster.findings()).includes('late-archive'));
-    demand(isTold, 'healthy-while-archive-fails', () => 'no finding');
+    const isTold = await world.until(15_000, async () => (await cluster.alarms()).includes('late-archive'));
+    demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
   });
   await withSickStore(scene, random.pick([0, 0.1]), async () => {
     for (let round = 0; round < 2; round++) await disturb(scene);
@@ -187,7 +187,7 @@ export async function archiveGaps(world: World): Promise<void> {
   const gaps = () => JSON.stringify(archiveFigures(leaderOf(cluster))?.progress?.gaps);
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
-  demand((await cluster.findings()).includes('archive-gap'), 'gap-not-told', () => 'no finding');
+  demand((await cluster.alarms()).includes('archive-gap'), 'gap-not-told', () => 'no alarm');
 }
 
 /** The store is put back to an older copy, and then emptied. Puts go on to succeed, so only looking shows it. */
@@ -219,7 +219,7 @@ export async function archiveLosses(world: World): Promise<void> {
   await cluster.workers[0]!.node!.takeSnapshot({ compact: true });
   await write();
   objects.clear();
-  const isTold = await world.until(60_000, async () => (await cluster.findings()).includes('lost-history'));
+  const isTold = await world.until(60_000, async () => (await cluster.alarms()).includes('lost-history'));
   demand(isTold, 'gap-not-told', () => 'the archive has lost what no scribe has, and nothing shows it');
 }
 

@@ -37,9 +37,9 @@ async function startTimed(world: World, scribes: number) {
     const [before, stamped, after] = [world.wallMillis, await stamp(), world.wallMillis];
     demand(before - 100 <= stamped && stamped <= after + 100, invariant, () => `it is off by ${stamped - after} ms`);
   };
-  const demandFinding = async (isDue: boolean): Promise<void> => {
-    const isRight = async () => (await cluster.findings()).includes('wrong-log-time') === isDue;
-    demand(await world.until(3000, isRight, 1000), 'wrong-findings', () => `${world.trace.at(-1)}`);
+  const demandAlarm = async (isDue: boolean): Promise<void> => {
+    const isRight = async () => (await cluster.alarms()).includes('wrong-log-time') === isDue;
+    demand(await world.until(3000, isRight, 1000), 'wrong-alarms', () => `${world.trace.at(-1)}`);
   };
   /** All other clocks are right. */
   const setWrong = async (servers: readonly Server<unknown>[], millis = 0): Promise<void> => {
@@ -54,14 +54,14 @@ async function startTimed(world: World, scribes: number) {
     for (const worker of cluster.workers) cluster.startWorker(worker);
   };
   await demandRightTime('log-time-behind');
-  return { cluster, log, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers };
+  return { cluster, log, stamp, demandRightTime, demandAlarm, setWrong, replaceWorkers };
 }
 
 /** One host's clock is weeks off, also with scribes down. Then all step forward, and back. */
 export async function clocks(world: World): Promise<void> {
   const random = world.random.fork();
   const timed = await startTimed(world, random.pick([3, 3, 5]));
-  const { cluster, log, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers } = timed;
+  const { cluster, log, stamp, demandRightTime, demandAlarm, setWrong, replaceWorkers } = timed;
   const { scribes, workers } = cluster;
   // The workers share the host of a scribe.
   for (const error of [WEEKS, -WEEKS]) {
@@ -70,7 +70,7 @@ export async function clocks(world: World): Promise<void> {
     replaceWorkers();
     await demandRightTime('one-clock-decides');
   }
-  await demandFinding(false);
+  await demandAlarm(false);
 
   // Only a bare majority is left, and one of its clocks goes wrong.
   await setWrong([]);
@@ -84,9 +84,9 @@ export async function clocks(world: World): Promise<void> {
   }
   replaceWorkers();
   demand((await stamp()) <= world.wallMillis, 'one-clock-decides', () => 'a new leader breaks the tie');
-  await demandFinding(true);
+  await demandAlarm(true);
   cluster.startAll();
-  await demandFinding(false);
+  await demandAlarm(false);
   await demandRightTime('log-time-behind');
   demand((await log.status()).firstIndex === 1, 'record-lost', () => 'it has expired early');
 
@@ -102,16 +102,16 @@ export async function clocks(world: World): Promise<void> {
   // All clocks are set back. Time goes on, but slower, until they have caught up.
   const before = await stamp();
   world.leaptMillis -= 10_800;
-  await demandFinding(true);
+  await demandAlarm(true);
   await world.sleep(10_000);
   const passed = (await stamp()) - before;
   demand(passed >= 9000, 'log-time-stands', () => `${passed} ms have passed`);
-  await demandFinding(false);
+  await demandAlarm(false);
 }
 
 /** With a single scribe, it takes its clock and the leader's. */
 export async function loneClock(world: World): Promise<void> {
-  const { cluster, stamp, demandRightTime, demandFinding, setWrong, replaceWorkers } = await startTimed(world, 1);
+  const { cluster, stamp, demandRightTime, demandAlarm, setWrong, replaceWorkers } = await startTimed(world, 1);
   for (const servers of [cluster.scribes, cluster.workers]) {
     await setWrong(servers, -WEEKS);
     await demandRightTime('one-clock-decides');
@@ -119,13 +119,13 @@ export async function loneClock(world: World): Promise<void> {
     await demandRightTime('one-clock-decides');
     replaceWorkers();
     await demandRightTime('one-clock-decides');
-    await demandFinding(true);
+    await demandAlarm(true);
   }
   await setWrong([]);
   await stamp();
   world.leaptMillis += 600_000;
   await demandRightTime('log-time-behind');
-  await demandFinding(false);
+  await demandAlarm(false);
 }
 
 /** A snapshot is taken by a worker whose clock is behind, and a scribe's is ahead. The log before it stays for its time. */
@@ -155,7 +155,7 @@ export async function restorersClock(world: World): Promise<void> {
   world.clockErrors.set(cluster.operator.name, WEEKS);
   await restoreExport(stage);
   await witness.judge();
-  demand(!(await cluster.findings()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
+  demand(!(await cluster.alarms()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
 }
 
 /** An operator whose clock is ahead makes a cluster. Its archive, which is slow, begins when the cluster has really begun. */
@@ -167,7 +167,7 @@ export async function foundersClock(world: World): Promise<void> {
   });
   const isArchived = async (): Promise<boolean> => {
     const { lagMillis = 0, index } = archiveFigures(leaderOf(scene.cluster))?.progress ?? {};
-    demand(lagMillis < DAY_MILLIS, 'wrong-findings', () => `the archive is said to lag by ${lagMillis} ms`);
+    demand(lagMillis < DAY_MILLIS, 'wrong-alarms', () => `the archive is said to lag by ${lagMillis} ms`);
     return Boolean(index);
   };
   await world.until(60_000, isArchived, 50);
@@ -221,7 +221,7 @@ export const CLOCK_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'the scribe that is furthest behind counts as right',
     scenario: 'clocks',
-    caughtBy: 'wrong-findings',
+    caughtBy: 'wrong-alarms',
     seed: 1,
     patches: [{ file: 'core/quorum.js', find: 'times.at(needed - 1)', replace: 'times.at(0)' }],
   },
@@ -256,7 +256,7 @@ export const CLOCK_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'a log that is ahead stays so',
     scenario: 'clocks',
-    caughtBy: 'wrong-findings',
+    caughtBy: 'wrong-alarms',
     seed: 1,
     patches: [{ file: 'base/logged-clock.js', find: '(1 - SLEW)', replace: '1' }],
   },

@@ -158,14 +158,14 @@ export class Cluster {
   }
 
   /** What `status`, `check` and the dashboard find wrong with the cluster. */
-  async findings(): Promise<readonly string[]> {
+  async alarms(): Promise<readonly string[]> {
     const { ClusterWatch } = this.operator.load('ops/operator/monitor/cluster-status.js');
     const { clusterId, scribes } = this.contacts;
     const status = await new ClusterWatch().poll({ access: { clusterId }, scribes, workers: [] });
     const overview = this.operator.load('ops/operator/monitor/overview.js').overviewOf(status);
-    const findings = overview.findings.map(({ code }) => code);
-    this.world.note(`status: ${overview.health} ${findings}`);
-    return findings;
+    const alarms = overview.alarms.map(({ code }) => code);
+    this.world.note(`status: ${overview.health} ${alarms}`);
+    return alarms;
   }
 
   #common({ port, options }: Server<unknown>, { logger }: Process) {

@@ -102,8 +102,8 @@ export async function coldPacks(world: World): Promise<void> {
   await world.sleep(15_000);
   for (const change of [turnOff, move])
     demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
-  const findings = await cluster.findings();
-  demand(!findings.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${findings}`);
+  const alarms = await cluster.alarms();
+  demand(!alarms.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${alarms}`);
   await witness.judge();
   await read(count);
 
@@ -149,6 +149,6 @@ export async function unsharedFolder(world: World): Promise<void> {
     );
     demand(count < 1000, PROGRESS, () => 'no pack is due to leave');
   }
-  const isTold = await world.until(20_000, async () => (await cluster.findings()).includes('failing-archive'));
-  demand(isTold, 'healthy-while-archive-fails', () => 'no finding');
+  const isTold = await world.until(20_000, async () => (await cluster.alarms()).includes('failing-archive'));
+  demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
 }

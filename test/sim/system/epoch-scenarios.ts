@@ -265,8 +265,8 @@ export async function heldRestore(world: World): Promise<void> {
     await world.sleep(5000);
     const found = await left();
     demand(found === 'records,stream,timer', 'expired-while-held', () => `left: ${found}`);
-    const findings = await cluster.findings();
-    demand(findings.includes('held-expiry') && !findings.includes('late-timers'), 'hold-untold', () => `${findings}`);
+    const alarms = await cluster.alarms();
+    demand(alarms.includes('held-expiry') && !alarms.includes('late-timers'), 'hold-untold', () => `${alarms}`);
   };
   /** Nobody writes until then, so the leader must find out by itself. */
   const demandGone = async (): Promise<void> => {
@@ -275,7 +275,7 @@ export async function heldRestore(world: World): Promise<void> {
       (await user.logs.log('brief').status()).logId === 0 &&
       (await alarms().queries.rung()) === 1;
     demand(await world.until(15_000, isGone, 1000), 'never-expires', () => 'something is overdue');
-    demand(!(await cluster.findings()).includes('held-expiry'), 'hold-untold', () => 'nothing is held');
+    demand(!(await cluster.alarms()).includes('held-expiry'), 'hold-untold', () => 'nothing is held');
   };
 
   await user.logs.log('audit').setRetention({ maxAgeMillis: 5000 });

@@ -24,6 +24,6 @@ export async function healthy(world: World): Promise<void> {
   await witness.rest();
   await world.sleep(15_000);
   // Each alarm is logged when it begins, so this sees those too that have ended.
-  const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.findings())];
+  const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.alarms())];
   demand(alarms.length === 0, 'false-alarm', () => alarms.join('\n'));
 }

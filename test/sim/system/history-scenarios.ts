@@ -47,16 +47,16 @@ async function write(witness: Witness, count = 5): Promise<void> {
   await witness.rest();
 }
 
-async function demandFinding(cluster: Cluster, code: string): Promise<void> {
-  const isTold = await cluster.world.until(30_000, async () => (await cluster.findings()).includes(code), 2000);
-  demand(isTold, ONE_HISTORY, () => `${cluster.site || 'the original'} has no finding ${code}`);
+async function demandAlarm(cluster: Cluster, code: string): Promise<void> {
+  const isTold = await cluster.world.until(30_000, async () => (await cluster.alarms()).includes(code), 2000);
+  demand(isTold, ONE_HISTORY, () => `${cluster.site || 'the original'} has no alarm ${code}`);
 }
 
 /** A copy runs, takes writes, and says why it archives nothing. */
 async function trial(copy: Cluster, code: string, writes?: number): Promise<void> {
   copy.startAll();
   await write(new Witness(copy), writes);
-  await demandFinding(copy, code);
+  await demandAlarm(copy, code);
   killAll(copy);
 }
 
@@ -134,7 +134,7 @@ export async function rivalWriters(world: World): Promise<void> {
   const last = (await archive.getSegment((await archive.lister().stretchAt()).segments.at(-1)!)).batches.at(-1)!;
   const other = encodeNoopBatch({ ...last, firstIndex: lastIndex(last), timestampMillis: last.timestampMillis + 1 });
   const name = await archive.putSegment({ batches: [other], packs: [] });
-  await demandFinding(cluster, 'other-history');
+  await demandAlarm(cluster, 'other-history');
   demand(!(await verified(scene)).isWhole, ONE_HISTORY, () => 'verify finds nothing');
   await archive.delete([keyOf(name)]);
   await write(witness);
@@ -148,7 +148,7 @@ export async function rivalWriters(world: World): Promise<void> {
   await demandLevel(rival[0]);
   await write(witness);
   isBarred = false;
-  await demandFinding(cluster, 'other-history');
+  await demandAlarm(cluster, 'other-history');
   await world.sleep(3000);
   await write(rival[1]);
   await demandHistoryOf(...rival);

@@ -74,8 +74,8 @@ export async function divergedReplay(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
   const { cluster, witness } = stage;
   const worker = cluster.workers[0]!;
-  const demandFinding = async (code: string): Promise<void> =>
-    demand((await cluster.findings()).includes(code), 'silent-divergence', () => `\`check\` does not find ${code}`);
+  const demandAlarm = async (code: string): Promise<void> =>
+    demand((await cluster.alarms()).includes(code), 'silent-divergence', () => `\`check\` does not find ${code}`);
   /** Resolves with the entry that the error offers to skip. */
   const haltOn = async (nodeMajor: number): Promise<number> => {
     await witness.demandWrites(50, PROGRESS);
@@ -85,7 +85,7 @@ export async function divergedReplay(world: World): Promise<void> {
     const error = await readError(stage);
     const [, index] = /entries \d+ to \d+ .* skip --index (\d+)/.exec(error?.message ?? '') ?? [];
     demand(index !== undefined, 'silent-divergence', () => `a read gets ${error ?? 'an answer'}`);
-    await demandFinding('diverged-replay');
+    await demandAlarm('diverged-replay');
     demand(!(await snapshot(stage)), 'silent-divergence', () => 'the wrong state has become a snapshot');
     return Number(index);
   };
@@ -113,7 +113,7 @@ export async function divergedReplay(world: World): Promise<void> {
   startOn(stage, worker, 28);
   await world.until(5000, () => leads(worker), 10);
   demand(await snapshot(stage), PROGRESS, () => 'a new leader refuses a snapshot');
-  await demandFinding('unverified-replay');
+  await demandAlarm('unverified-replay');
 }
 
 /** The old version dies before its last command has a checkpoint, and then before the checkpoint has a snapshot. */

@@ -89,7 +89,7 @@ export async function reusedAddress(world: World): Promise<void> {
       cluster.scribes.flatMap(({ node }) => node!.status().links.wanted.filter(({ state }) => state === 'waiting'));
     await world.sleep(3000);
     demand(inVain().length === 0, 'dials-in-vain', () => JSON.stringify(inVain()));
-    const isHealthy = await world.until(30_000, async () => (await cluster.findings()).length === 0);
+    const isHealthy = await world.until(30_000, async () => (await cluster.alarms()).length === 0);
     demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
   }
   const toItself = world.trace.find((line) => line.includes('a link to oneself'));
@@ -103,7 +103,7 @@ export async function sharedPorts(world: World): Promise<void> {
   const { cluster, witness } = stage;
   for (let fault = 0; fault < 3; fault++) await disturb(stage);
   await witness.demandWrites(5, PROGRESS);
-  const isHealthy = await world.until(120_000, async () => (await cluster.findings()).length === 0);
+  const isHealthy = await world.until(120_000, async () => (await cluster.alarms()).length === 0);
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
   demand(await snapshot(stage), PROGRESS, () => `${world.trace.at(-1)}`);
 

@@ -137,7 +137,7 @@ async function crashes(world: World): Promise<void> {
   }
   await stage.witness.demandWrites(5, PROGRESS);
   await stage.witness.judge();
-  const isHealthy = await world.until(30_000, async () => (await stage.cluster.findings()).length === 0);
+  const isHealthy = await world.until(30_000, async () => (await stage.cluster.alarms()).length === 0);
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
 }
 
@@ -149,7 +149,7 @@ async function lossy(world: World): Promise<void> {
   await witness.demandWrites(flawFrom + random.pick([10, ROUND + 20]), PROGRESS);
   if (random.chance(0.5)) await witness.rest();
   await snapshot(stage);
-  const isTold = await world.until(5000, async () => (await cluster.findings()).includes('failing-snapshots'));
+  const isTold = await world.until(5000, async () => (await cluster.alarms()).includes('failing-snapshots'));
   if (random.chance(0.5)) {
     // The mended code cannot be given the state, since that passes through `snapshot` of the flawed one.
     cluster.image = { ...cluster.image, version: 2, flaw: 'none' };

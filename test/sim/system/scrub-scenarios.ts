@@ -39,7 +39,7 @@ function toolsOf({ world, cluster }: Scene) {
     isWhole: async () => (await verifyArchive(archive)).isWhole,
     level: () => soon('archive-stalls', 'all is archived', () => progress()?.lagMillis === 0),
     told: (code: string) =>
-      soon('healthy-while-archive-fails', code, async () => (await cluster.findings()).includes(code)),
+      soon('healthy-while-archive-fails', code, async () => (await cluster.alarms()).includes(code)),
     restartWorkers(): void {
       for (const worker of cluster.workers) cluster.kill(worker);
       cluster.startAll();
@@ -358,9 +358,7 @@ export async function partialRestore(world: World): Promise<void> {
   await log.truncatePrefix(next - 1);
   await level();
   await soon('no-way-out', 'the new archive is whole', isWhole);
-  await soon('no-way-out', 'all is well', async () =>
-    (await cluster.findings()).every((code) => code === 'last-worker'),
-  );
+  await soon('no-way-out', 'all is well', async () => (await cluster.alarms()).every((code) => code === 'last-worker'));
   await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   await exportSnapshot(stage);
   demand((await unreadableFrom(next)).length === 0, 'record-lost', () => 'the trim has cost later records');

@@ -113,8 +113,8 @@ export async function zoneLoss(world: World): Promise<void> {
   const term = leaderOf(stage)?.term;
   await world.sleep(15_000);
   demand(leaderOf(stage)?.term === term, 'leadership-flaps', () => `term ${term}, then ${leaderOf(stage)?.term}`);
-  const findings = `${await cluster.findings()}`;
-  demand(findings === (agree ? '' : 'leader-zone'), 'wrong-findings', () => findings);
+  const alarms = `${await cluster.alarms()}`;
+  demand(alarms === (agree ? '' : 'leader-zone'), 'wrong-alarms', () => alarms);
   if (random.chance(0.5)) void snapshot(stage);
   await world.sleep(random.integer(0, 300));
   await loseZone(stage, random.chance(0.5) ? preferred : random.pick(ZONES));

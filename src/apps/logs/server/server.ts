@@ -29,7 +29,7 @@ import { DUE, DUE_QUERY, STREAM_OPERATION } from '../format/streams.ts';
 import { ChangeNotifier } from './change-notifier.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
-import { logsMetrics, logsStatus } from './status.ts';
+import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
 import { groupSummary, LogSummary, storageFigures } from './summary.ts';
 import { Packer } from './tiers/packer.ts';
 import { bodyPackBytesOf } from './tiers/packing.ts';
@@ -77,10 +77,18 @@ export class LogServer implements BuiltInService {
     this.#notifier = new ChangeNotifier(host, this.#waiters);
   }
 
+  checkAlarms(): void {
+    updateLogsAlarms(this.#host.alarms, this.#figures, this.#host.isLeader());
+  }
+
   status(): ServiceStatus {
+    return logsStatus(this.#figures);
+  }
+
+  get #figures(): LogsStatus {
     const packingError = this.#packer.error;
     const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== null && { packingError }) };
-    return logsStatus({ ...this.#summary.status, ...own }, this.#host.isLeader());
+    return { ...this.#summary.status, ...own };
   }
 
   metrics(): readonly ServiceMetric[] {

@@ -1,12 +1,12 @@
 /** What a worker reports of its named logs. Its size does not grow with their number. */
 
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatCounted } from '../../../base/format.ts';
 import {
   counter,
   figuresOf,
   gauge,
   type MetricSample,
-  type ServiceFinding,
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,
@@ -64,56 +64,61 @@ export interface LogsStatus {
 export const logsFigures = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
   figuresOf(status, 'logs');
 
-/** Names are users' data, so they are in `detail`. */
-function groupsWith(figure: 'trimmed' | 'refused', what: string, groups: readonly GroupFigures[]) {
-  const found = groups.filter((group) => group[figure] > 0);
-  if (found.length === 0) return { what: null };
-  const names = found.map(({ name, log }) => `${shortened(name)} of ${shortened(log)}`);
-  return { what: `${what} ${formatCounted(found.length, 'consumer group')}`, detail: names.join(', ') };
+const STOPPED_GROUP: AlarmKind = {
+  code: 'stopped-group',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'its consumers get no records',
+  remedy: 'call `skipTrimmed` to go on without those records, or delete the group',
+};
+
+const REFUSED_DEAD_LETTERS: AlarmKind = {
+  code: 'refused-dead-letters',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'these records stay pending',
+  remedy: 'give the group a dead-letter log that is neither closed nor acquired by a writer',
+};
+
+const HELD_EXPIRY: AlarmKind = {
+  code: 'held-expiry',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'retention drops no record, no stream expires, and no timer fires',
+  remedy: 'save or change what is to stay, and run `scriptorium release`',
+};
+
+const FAILING_PACKING: AlarmKind = {
+  code: 'failing-packing',
+  severity: 'bad',
+  scope: 'cluster',
+  costs: 'appends to named logs may be refused, and dropped records keep their space',
+  remedy: 'mend what the error names; the leader tries again by itself',
+};
+
+/** All workers have the same state, so only the one that `leads` raises the alarms that follow from it. */
+export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolean): void {
+  const { isHeld, packingError } = logs;
+  alarms.update(HELD_EXPIRY, leads && isHeld === true ? 'expiry and timers are held since a restore' : null);
+  alarms.update(FAILING_PACKING, packingError === undefined ? null : 'packing named logs fails', {
+    cause: packingError,
+  });
+  const groups = leads ? (logs.groups?.lagging ?? []) : [];
+  const stopped = groups.filter(({ trimmed }) => trimmed > 0);
+  updateGroupAlarm(alarms, STOPPED_GROUP, 'records that were trimmed unread have stopped', stopped);
+  const refused = groups.filter((group) => group.refused > 0);
+  updateGroupAlarm(alarms, REFUSED_DEAD_LETTERS, 'a dead-letter log refuses the records of', refused);
 }
 
-const checkGroups = (groups: readonly GroupFigures[] = []): readonly ServiceFinding[] => [
-  {
-    code: 'stopped-group',
-    severity: 'warning',
-    scope: 'cluster',
-    ...groupsWith('trimmed', 'records that were trimmed unread have stopped', groups),
-    costs: 'its consumers get no records',
-    remedy: 'call `skipTrimmed` to go on without those records, or delete the group',
-  },
-  {
-    code: 'refused-dead-letters',
-    severity: 'warning',
-    scope: 'cluster',
-    ...groupsWith('refused', 'a dead-letter log refuses the records of', groups),
-    costs: 'these records stay pending',
-    remedy: 'give the group a dead-letter log that is neither closed nor acquired by a writer',
-  },
-];
+/** The names of groups and logs are users' data, so they go into the detail and not into the message. */
+function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupFigures[]): void {
+  const message = groups.length === 0 ? null : `${problem} ${formatCounted(groups.length, 'consumer group')}`;
+  const names = groups.map(({ name, log }) => `${shortened(name)} of ${shortened(log)}`);
+  alarms.update(kind, message, { cause: names.join(', ') });
+}
 
-/** All workers have the same state, so only the one that `leads` reports its alarms. */
-export const logsStatus = (logs: LogsStatus, leads = true): ServiceStatus => ({
+export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
   figures: logs,
-  findings: [
-    {
-      code: 'held-expiry',
-      severity: 'warning',
-      scope: 'cluster',
-      what: leads && logs.isHeld === true ? 'expiry and timers are held since a restore' : null,
-      costs: 'retention drops no record, no stream expires, and no timer fires',
-      remedy: 'save or change what is to stay, and run `scriptorium release`',
-    },
-    {
-      code: 'failing-packing',
-      severity: 'bad',
-      scope: 'cluster',
-      what: logs.packingError === undefined ? null : 'packing named logs fails',
-      detail: logs.packingError,
-      costs: 'appends to named logs may be refused, and dropped records keep their space',
-      remedy: 'mend what the error names; the leader tries again by itself',
-    },
-    ...checkGroups(leads ? logs.groups?.lagging : []),
-  ],
   lines: [describeLogs(logs), ...describeGroups(logs)],
   tiles: [logsTile(logs)],
   tables: logTables(logs),

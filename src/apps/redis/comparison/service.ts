@@ -9,7 +9,7 @@ import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import type { Index } from '../../../core/types.ts';
-import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
+import type { ServiceMetric } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BuiltInContext, BuiltInService } from '../../../node/worker/built-in-service.ts';
 import type { RedisHost } from '../host.ts';
@@ -17,9 +17,9 @@ import {
   ACCEPTED_DIFFERENCE,
   type ComparisonCounts,
   comparisonMetrics,
-  differenceFinding,
   redisIn,
   SHOWN_MILLIS,
+  updateDifferenceAlarm,
 } from '../status.ts';
 
 const POLL_MILLIS = 1000;
@@ -52,8 +52,8 @@ export class Comparison implements BuiltInService {
     this.#polls = periodicJob(worker.alarms, 'it cannot keep the engines equal', POLL_MILLIS, () => this.#poll());
   }
 
-  status(): ServiceStatus {
-    return { findings: [differenceFinding(this.#worker.workerId, this.#host.contents)] };
+  checkAlarms(): void {
+    updateDifferenceAlarm(this.#worker.alarms, this.#worker.workerId, this.#host.contents);
   }
 
   metrics(): readonly ServiceMetric[] {

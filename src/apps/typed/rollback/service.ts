@@ -1,4 +1,5 @@
 /** Shows which states are kept from before migrations, and brings the time into the log when one has had its own. */
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service, WorkerContext } from '../../../node/worker/service.ts';
@@ -17,34 +18,37 @@ export function rollbackService(worker: WorkerContext): Service {
     async wake() {
       await worker.client.propose(EXPIRE, { evenIfFull: true });
     },
-    status: () => (kept.length === 0 ? undefined : rollbackStatus(kept, worker.isLeader())),
+    checkAlarms: () => updateRollbackAlarm(worker.alarms, kept, worker.isLeader()),
+    status: () => (kept.length === 0 ? undefined : rollbackStatus(kept)),
   };
 }
 
-/** All workers keep the same, so only the one that `leads` reports a loss. */
-export function rollbackStatus(kept: readonly KeptFigures[], leads = true): ServiceStatus {
-  // The way back to a state leads through the calls of all later ones.
-  const totals = kept.map((state, position) => {
+const LOSSY_ROLLBACK: AlarmKind = {
+  code: 'lossy-rollback',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'a rollback would lose the later ones',
+  remedy: 'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
+};
+
+/** All workers keep the same states, so only the one that `leads` raises the alarm. */
+export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptFigures[], leads: boolean): void {
+  const lossy = leads ? totalsOf(kept).findLast(({ unrecorded }) => unrecorded > 0) : undefined;
+  const message = lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`;
+  alarms.update(LOSSY_ROLLBACK, message, { cause: lossy && describe(lossy) });
+}
+
+export const rollbackStatus = (kept: readonly KeptFigures[]): ServiceStatus => ({
+  figures: { kept },
+  lines: totalsOf(kept).map(describe),
+});
+
+/** The way back to a state leads through the calls of all later ones, so each state counts those too. */
+function totalsOf(kept: readonly KeptFigures[]): readonly KeptFigures[] {
+  return kept.map((state, position) => {
     const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);
     return { ...state, recorded: sum('recorded'), unrecorded: sum('unrecorded') };
   });
-  const lossy = leads ? totals.findLast(({ unrecorded }) => unrecorded > 0) : undefined;
-  return {
-    figures: { kept },
-    lines: totals.map(describe),
-    findings: [
-      {
-        code: 'lossy-rollback',
-        severity: 'warning',
-        scope: 'cluster',
-        what: lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`,
-        detail: lossy && describe(lossy),
-        costs: 'a rollback would lose the later ones',
-        remedy:
-          'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
-      },
-    ],
-  };
 }
 
 function describe({ version, untilMillis, bytes, recorded, unrecorded }: KeptFigures): string {

@@ -10,7 +10,7 @@ import { Waiters } from '../../logs/server/waiters.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
-import { type TimersReport, timersStatus } from '../timers/status.ts';
+import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
 
 /** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
@@ -60,6 +60,14 @@ export function timersService(worker: BuiltInContext): Service {
     hasBacklog = nextMillis !== null && nextMillis < nowMillis;
     failure = null;
   };
+  const figuresNow = (): TimersStatus | undefined => {
+    if (timers === undefined) return undefined;
+    const { mustWait, ...figures } = timers;
+    const { nextMillis } = figures;
+    const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
+    const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
+    return { ...figures, lateMillis, firingError: lateMillis > 0 ? why : null };
+  };
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
@@ -71,13 +79,10 @@ export function timersService(worker: BuiltInContext): Service {
         failure = error.message;
         throw error;
       }),
+    checkAlarms: () => updateTimersAlarms(worker.alarms, figuresNow(), worker.isLeader()),
     status() {
-      if (timers === undefined) return undefined;
-      const { mustWait, ...figures } = timers;
-      const { nextMillis } = figures;
-      const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
-      const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return timersStatus({ ...figures, lateMillis, firingError: lateMillis > 0 ? why : null }, worker.isLeader());
+      const figures = figuresNow();
+      return figures && timersStatus(figures);
     },
   };
 }

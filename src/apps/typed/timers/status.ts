@@ -1,4 +1,5 @@
 /** What a worker reports of the timers of a typed state machine. It quotes errors of users' code. */
+import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
 import type { ServiceStatus, StatusTile } from '../../../net/status/services.ts';
 
@@ -29,30 +30,35 @@ export type TimersReport = TimerFigures & { readonly mustWait?: true };
 
 const LATE_MILLIS = 10_000;
 
-/** All workers have the same timers, so only the one that `leads` reports those that have failed. */
-export const timersStatus = (timers: TimersStatus, leads = true): ServiceStatus => ({
+const LATE_TIMERS: AlarmKind = {
+  code: 'late-timers',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'what timers should do has not happened yet; none is lost',
+  remedy: 'mend what the error names; without one, more timers are due than the workers can run',
+};
+
+const FAILED_TIMERS: AlarmKind = {
+  code: 'failed-timers',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'their work is not done, and one that sets itself again stands still',
+  remedy: 'see them with `timers failed`, mend the cause, and run `timers retry`, or `timers drop`',
+};
+
+/** All workers have the same timers, so only the one that `leads` raises an alarm for those that have failed. */
+export function updateTimersAlarms(alarms: Alarms, timers: TimersStatus | undefined, leads: boolean): void {
+  const lateMillis = timers?.lateMillis ?? 0;
+  const late = lateMillis < LATE_MILLIS ? null : `a timer is late by ${formatSpan(lateMillis)}`;
+  alarms.update(LATE_TIMERS, late, { cause: timers?.firingError });
+  const unresolved = leads ? timers?.unresolved : undefined;
+  const failed = unresolved === undefined ? null : `${formatCounted(unresolved, 'timer')} failed`;
+  alarms.update(FAILED_TIMERS, failed, { cause: timers?.lastFailure });
+}
+
+export const timersStatus = (timers: TimersStatus): ServiceStatus => ({
   figures: timers,
   tiles: [tileOf(timers)],
-  findings: [
-    {
-      code: 'late-timers',
-      severity: 'warning',
-      scope: 'cluster',
-      what: timers.lateMillis < LATE_MILLIS ? null : `a timer is late by ${formatSpan(timers.lateMillis)}`,
-      detail: timers.firingError ?? undefined,
-      costs: 'what timers should do has not happened yet; none is lost',
-      remedy: 'mend what the error names; without one, more timers are due than the workers can run',
-    },
-    {
-      code: 'failed-timers',
-      severity: 'warning',
-      scope: 'cluster',
-      what: leads && timers.unresolved !== undefined ? `${formatCounted(timers.unresolved, 'timer')} failed` : null,
-      detail: timers.lastFailure ?? undefined,
-      costs: 'their work is not done, and one that sets itself again stands still',
-      remedy: 'see them with `timers failed`, mend the cause, and run `timers retry`, or `timers drop`',
-    },
-  ],
   lines: timers.pending + (timers.unresolved ?? 0) === 0 ? [] : [describe(timers)],
 });
 

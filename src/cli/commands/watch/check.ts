@@ -6,7 +6,7 @@ import { assertReached, clusterContacts, contactsIn } from '../../options/cluste
 import { outputPath } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
-import { findingLines } from './status.ts';
+import { alarmLines } from './status.ts';
 
 const options = {
   ...clusterContacts,
@@ -14,11 +14,11 @@ const options = {
   json,
 };
 
-function printVerdict({ findings, unknown, cluster }: Verdict): void {
-  for (const line of findingLines(findings)) print(line);
+function printVerdict({ alarms, unknown, cluster }: Verdict): void {
+  for (const line of alarmLines(alarms)) print(line);
   const count = (servers: readonly unknown[], title: string): string =>
     `${servers.length} ${title}${servers.length === 1 ? '' : 's'}`;
-  if (findings.length === 0)
+  if (alarms.length === 0)
     print(`good: nothing is wrong with ${count(cluster.scribes, 'scribe')} and ${count(cluster.workers, 'worker')}`);
   for (const what of unknown) print(`not known: ${what}`);
 }
@@ -37,6 +37,6 @@ export const check = defineCommand({
       await writeReport(settings.out, verdict, file);
       note(`wrote ${settings.out}`);
     }
-    return verdict.findings.length === 0 ? EXIT.done : EXIT.foundWrong;
+    return verdict.alarms.length === 0 ? EXIT.done : EXIT.foundWrong;
   },
 });

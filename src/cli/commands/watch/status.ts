@@ -1,13 +1,14 @@
 /** `status`: shows what each server of a running cluster reports. It ends with 0 if the next server may be stopped. */
 
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { formatShare } from '../../../base/format.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../../../ops/operator/health/facts.ts';
-import { describe, type Finding, type FindingCode } from '../../../ops/operator/health/findings.ts';
-import { findingsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
+import { alarmsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
+import { describe, type JudgedCode } from '../../../ops/operator/health/kinds.ts';
 import { describeVersions } from '../../../ops/operator/health/protocols.ts';
 import { describeServices } from '../../../ops/operator/health/services.ts';
 import {
@@ -27,33 +28,41 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 
 const options = { ...clusterContacts, json };
 
-/** With these findings clients are not served, and `status` fails as their calls do. */
-const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<FindingCode, ErrorCode>([
+/** With these alarms clients are not served, and `status` fails as their calls do. */
+const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<JudgedCode, ErrorCode>([
   ['no-quorum', 'NO_QUORUM'],
   ['halted-log', 'HALTED'],
   ['no-leader', 'NO_LEADER'],
   ['full-memory', 'MEMORY_FULL'],
 ]);
 
-/** Findings as lines of text, for `status` and `check`. One line for all servers that have the same. */
-export function findingLines(findings: readonly Finding[]): readonly string[] {
-  const locations = new Map<string, string[]>();
-  for (const finding of findings) {
-    const { severity, code, where, costs, remedy } = finding;
-    const key = `${severity}: ${code}: \n: ${describe(finding)}. Cost: ${costs}. Remedy: ${remedy}.`;
-    locations.set(key, [...(locations.get(key) ?? []), where]);
+/** Alarms as lines of text, for `status` and `check`. Alarms that say the same of several subjects share one line. */
+export function alarmLines(alarms: readonly Alarm[]): readonly string[] {
+  const groups = new Map<string, Alarm[]>();
+  for (const alarm of alarms) {
+    const key = JSON.stringify([alarm.severity, alarm.code, describe(alarm), alarm.costs, alarm.remedy]);
+    groups.set(key, [...(groups.get(key) ?? []), alarm]);
   }
-  return [...locations].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+  return Array.from(groups.values(), (group) => {
+    const first = group[0]!;
+    const { severity, code, costs, remedy } = first;
+    const subjects = group.map(({ subject }) => subject).join(', ');
+    const starts = group.flatMap(({ sinceMillis }) => sinceMillis ?? []);
+    const since = starts.length === 0 ? '' : ` Since ${new Date(Math.min(...starts)).toISOString()}.`;
+    return printable(
+      `${severity}: ${code}: ${subjects}: ${describe(first)}. Cost: ${costs}. Remedy: ${remedy}.${since}`,
+    );
+  });
 }
 
-function exitCodeFor(findings: readonly Finding[]): number {
-  for (const { code, what, costs, remedy } of findings) {
+function exitCodeFor(alarms: readonly Alarm[]): number {
+  for (const { code, message, costs, remedy } of alarms) {
     const outage = OUTAGES.get(code);
-    if (outage !== undefined) throw new ScriptoriumError(outage, printable(`${what}: ${costs}; ${remedy}`));
+    if (outage !== undefined) throw new ScriptoriumError(outage, printable(`${message}: ${costs}; ${remedy}`));
   }
-  if (healthOf(findings) !== 'bad') return EXIT.done;
-  const { where, what } = findings[0]!;
-  note(printable(`not healthy, so stop no further server: ${where}: ${what}`));
+  if (healthOf(alarms) !== 'bad') return EXIT.done;
+  const { subject, message } = alarms[0]!;
+  note(printable(`not healthy, so stop no further server: ${subject}: ${message}`));
   return EXIT.foundWrong;
 }
 
@@ -123,7 +132,7 @@ const describeOverrides = (status: ClusterStatus): string[] =>
 
 const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
 
-function printStatus(status: ClusterStatus, findings: readonly Finding[]): void {
+function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
   print(
     `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
@@ -134,7 +143,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
       ? [
           it.scribeId,
           it.address,
-          stateOf(findingsAbout(findings, titleOf(it))),
+          stateOf(alarmsAbout(alarms, titleOf(it))),
           it.term,
           it.tail.index,
           it.durableIndex,
@@ -189,7 +198,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
   for (const line of describeCertificates(status)) print(line);
   for (const { workerId, deploy } of status.workers)
     if (deploy !== null) print(printable(`${workerId} waits to deploy the code ${deploy.wanted.slice(0, 6)}`));
-  for (const line of findingLines(findings)) print(line);
+  for (const line of alarmLines(alarms)) print(line);
 }
 
 export const status = defineCommand({
@@ -205,13 +214,13 @@ export const status = defineCommand({
     const recovered = file?.recovered;
     const found = await new ClusterWatch().poll(contacts);
     assertReached(found);
-    const findings = judge({ cluster: found });
-    if (settings.json) printJson({ ...found, findings, ...(recovered !== undefined && { recovered }) });
+    const alarms = judge({ cluster: found });
+    if (settings.json) printJson({ ...found, alarms, ...(recovered !== undefined && { recovered }) });
     else {
-      printStatus(found, findings);
+      printStatus(found, alarms);
       if (recovered !== undefined)
         print(`recovered unsafely from cluster ${recovered.clusterId} at entry ${recovered.tail.index}`);
     }
-    return exitCodeFor(findings);
+    return exitCodeFor(alarms);
   },
 });

@@ -5,7 +5,7 @@ import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
 import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import { alarmsOf, type ServicesStatus, servicesStatus } from '../../../net/status/services.ts';
+import { servicesStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
 import type { WorkerDriver } from '../driver.ts';
@@ -41,7 +41,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
-    alarms: allAlarms(options, services),
+    alarms: allAlarms(options),
     memory: current?.host.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.host.isNamed === true ? current.host.digests : [],
@@ -79,9 +79,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
 
 type AlarmSources = Pick<WorkerIncarnationOptions, 'alarms' | 'access'>;
 
-const allAlarms = ({ alarms, access }: AlarmSources, services: ServicesStatus): readonly Alarm[] => [
+const allAlarms = ({ alarms, access }: AlarmSources): readonly Alarm[] => [
   ...alarms.list(),
-  ...alarmsOf(services),
   ...(access.security?.credentials?.alarms ?? []),
 ];
 
@@ -93,7 +92,7 @@ export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
     /** Whether it has applied all that earlier leaders have committed. */
     isCurrent: driver !== null && driver.appliedTerm === driver.core.term,
     configuration: driver?.core.configuration.configuration,
-    alarms: allAlarms(sources, servicesStatus(current?.jobs?.services.statuses() ?? [])),
+    alarms: allAlarms(sources),
   };
 }
 

@@ -5,6 +5,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
+import { alarmsOf } from '../../../net/status/services.ts';
 import { findDifference } from '../../../net/status/state-difference.ts';
 import type { SnapshotsStatus, WorkerStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -301,8 +302,7 @@ class Delegation {
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
         if (!computesAlike(host, status)) return false;
-        const findings = Object.values(status.services ?? {}).flatMap((service) => service.findings ?? []);
-        if (findings.some(({ code, what }) => code === 'different-states' && what !== null)) return false;
+        if (alarmsOf(status).some(({ code }) => code === 'different-states')) return false;
         return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;
       } catch {
         return false; // its status is malformed

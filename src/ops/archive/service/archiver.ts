@@ -19,11 +19,13 @@ import { isGone } from './attempts.ts';
 import { isClaimedBy } from './claim.ts';
 import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
 import { Reach } from './reach.ts';
-import { archiveMetrics, archiveStatus } from './status.ts';
+import { type ArchiveStatus, archiveMetrics, archiveStatus, updateArchiveAlarms } from './status.ts';
 import { Upkeep } from './upkeep.ts';
 import { Uploader } from './uploader.ts';
 
 const RETRY_MILLIS = 250;
+/** A new cluster has no archive until its first leader has named one. For so long after a start, that raises no alarm. */
+const NAMING_MILLIS = 10_000;
 /** A planned stop waits so long for the last segment, before which a new leader may have to wait for the claim. */
 const FLUSH_MILLIS = 4000;
 /** The status names so many packs that reads have failed on, each for long enough that the leader sees it. */
@@ -39,6 +41,7 @@ class Archiver implements BuiltInService {
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #reach: Reach;
+  readonly #startedAt = systemClock.now();
   /** For cold packs and marks. An uploader opens its own, since it ends its requests by closing it. */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
@@ -54,23 +57,36 @@ class Archiver implements BuiltInService {
     this.#reach = new Reach(worker, own, (setting) => this.#open(setting));
   }
 
+  checkAlarms(): void {
+    const { archive, hadArchive } = this.#worker.configuration();
+    const awaitsName =
+      archive === undefined && hadArchive !== true && systemClock.now() - this.#startedAt < NAMING_MILLIS;
+    updateArchiveAlarms(
+      this.#worker.alarms,
+      awaitsName ? undefined : this.#figures,
+      this.#bringingBack?.upkeep.figures,
+    );
+  }
+
   status(): ServiceStatus | undefined {
+    const figures = this.#figures;
+    return figures && archiveStatus(figures);
+  }
+
+  get #figures(): ArchiveStatus | undefined {
     const { archive: setting } = this.#worker.configuration();
     const { wanted } = this.#own;
     if (setting === undefined && wanted === null) return undefined;
     const progress = this.#uploader?.progress;
-    return archiveStatus(
-      {
-        setting: setting ?? null,
-        wanted,
-        ...(this.#own.isReadOnly && { isReadOnly: true }),
-        key: setting === undefined ? 'none' : keyState(setting, this.#own),
-        ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-        ...(progress ? { progress } : { isReachable: this.#reach.isProven }),
-        suspects: this.#suspects,
-      },
-      this.#bringingBack?.upkeep.figures,
-    );
+    return {
+      setting: setting ?? null,
+      wanted,
+      ...(this.#own.isReadOnly && { isReadOnly: true }),
+      key: setting === undefined ? 'none' : keyState(setting, this.#own),
+      ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
+      ...(progress ? { progress } : { isReachable: this.#reach.isProven }),
+      suspects: this.#suspects,
+    };
   }
 
   metrics(): readonly ServiceMetric[] {

@@ -88,7 +88,7 @@ export class Reach {
 
   async #poll(): Promise<void> {
     const [{ archive: setting }, leads] = [this.#worker.configuration(), this.#worker.isLeader()];
-    // A missing key has a finding of its own.
+    // A missing key has an alarm of its own.
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
     if (mayOpen && leads) {

@@ -1,13 +1,12 @@
 /** What a worker reports of the archive. */
 
-import type { AlarmKind } from '../../../base/alarms/alarms.ts';
+import type { Alarm, AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
   counter,
   figuresOf,
   gauge,
-  type ServiceFinding,
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,
@@ -89,108 +88,119 @@ export const LOST_HISTORY: AlarmKind = {
   scope: 'cluster',
   costs: 'earlier moments may not be restorable any more',
   remedy:
-    'find out what has emptied the store, and put back a copy of it if there is one; the finding ends after an hour',
+    'find out what has emptied the store, and put back a copy of it if there is one; the alarm ends after an hour',
+};
+
+const LATE_ARCHIVE: AlarmKind = {
+  code: 'late-archive',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
+  remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
+};
+
+const ARCHIVE_GAP: AlarmKind = {
+  code: 'archive-gap',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'no restore can end within these entries; those before and after them can be had',
+  remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the alarm ends after a day',
+};
+
+const DAMAGED_ARCHIVE: AlarmKind = {
+  code: 'damaged-archive',
+  severity: 'warning',
+  scope: 'cluster',
+  costs: 'the moments that need them cannot be restored; later ones can, once a new snapshot is archived',
+  remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
+};
+
+const LOST_PACK: AlarmKind = {
+  code: 'lost-pack',
+  severity: 'bad',
+  scope: 'cluster',
+  costs: 'acknowledged records cannot be read, and no further snapshot is archived',
+  remedy: 'bring back the store or a scribe that has them, or trim the logs whose reads fail',
+};
+
+const NO_ARCHIVE_KEY: AlarmKind = {
+  code: 'no-archive-key',
+  severity: 'warning',
+  costs: 'while it leads, nothing is archived',
+  remedy: 'start it with the right --archive-key',
+};
+
+const READ_ONLY_ARCHIVE: AlarmKind = {
+  code: 'read-only-archive',
+  severity: 'warning',
+  costs: 'while it leads, nothing is archived, and the scribes keep more log',
+  remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
+};
+
+const OTHER_ARCHIVE: AlarmKind = {
+  code: 'other-archive',
+  severity: 'warning',
+  costs: 'it follows the log, and not its own options',
+  remedy: 'change its options, or the archive with `archive set`',
 };
 
 const LATE_MILLIS = 10_000;
 
-/** `scrub`: what a leader has found that only reads the archive, and so has no progress. */
-export const archiveStatus = (archive: ArchiveStatus, scrub = archive.progress?.scrub): ServiceStatus => ({
+export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
   figures: archive,
-  findings: [...checkProgress(archive.progress), ...checkScrub(scrub), ...checkSettings(archive)],
   lines: [describeArchive(archive)],
 });
 
-/** Whether the archive keeps up, and is whole. */
-function checkProgress({ lagMillis = 0, lastError, gaps }: Partial<ArchiveProgress> = {}): readonly ServiceFinding[] {
-  const isLate = lagMillis >= LATE_MILLIS;
-  const detail = lastError ?? undefined;
-  const gap = gaps?.at(-1);
-  return [
-    {
-      code: 'late-archive',
-      severity: 'warning',
-      scope: 'cluster',
-      what: isLate ? `the archive lags by ${formatSpan(lagMillis)}` : null,
-      detail,
-      costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
-      remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
-    },
-    {
-      code: 'archive-gap',
-      severity: 'warning',
-      scope: 'cluster',
-      what: gap ? `the archive lacks the entries ${formatCount(gap.from)} to ${formatCount(gap.to)}` : null,
-      costs: 'no restore can end within these entries; those before and after them can be had',
-      remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the finding ends after a day',
-    },
-  ];
+/**
+ * Without `archive`, all these alarms are cleared. `scrub`: what a leader has found that only reads the archive, and so has
+ * no progress.
+ */
+export function updateArchiveAlarms(
+  alarms: Alarms,
+  archive: ArchiveStatus | undefined,
+  scrub = archive?.progress?.scrub,
+): void {
+  checkProgress(alarms, archive?.progress);
+  checkScrub(alarms, scrub);
+  checkSettings(alarms, archive);
 }
 
-const checkScrub = ({
-  damaged = 0,
-  missing = 0,
-  lostPacks = 0,
-  fault,
-}: Partial<ScrubFigures> = {}): readonly ServiceFinding[] => [
-  {
-    code: 'damaged-archive',
-    severity: 'warning',
-    scope: 'cluster',
-    what:
-      damaged + missing > 0
-        ? `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`
-        : null,
-    detail: fault ?? undefined,
-    costs: 'the moments that need them cannot be restored; later ones can, once a new snapshot is archived',
-    remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
-  },
-  {
-    code: 'lost-pack',
-    severity: 'bad',
-    scope: 'cluster',
-    what:
-      lostPacks > 0 ? `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}` : null,
-    detail: fault ?? undefined,
-    costs: 'acknowledged records cannot be read, and no further snapshot is archived',
-    remedy: 'bring back the store or a scribe that has them, or trim the logs whose reads fail',
-  },
-];
+/** Whether the archive keeps up, and is whole. */
+function checkProgress(alarms: Alarms, { lagMillis = 0, lastError, gaps }: Partial<ArchiveProgress> = {}): void {
+  const late = lagMillis >= LATE_MILLIS ? `the archive lags by ${formatSpan(lagMillis)}` : null;
+  alarms.update(LATE_ARCHIVE, late, { cause: lastError });
+  const gap = gaps?.at(-1);
+  const lacking = gap ? `the archive lacks the entries ${formatCount(gap.from)} to ${formatCount(gap.to)}` : null;
+  alarms.update(ARCHIVE_GAP, lacking);
+}
+
+function checkScrub(
+  alarms: Alarms,
+  { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubFigures> = {},
+): void {
+  const unmended = `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
+  alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unmended : null, { cause: fault });
+  const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}`;
+  alarms.update(LOST_PACK, lostPacks > 0 ? lost : null, { cause: fault });
+}
 
 /** Whether the archive would go on as this worker's options say, if it led. */
-const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
-  {
-    code: 'no-archive-key',
-    severity: 'warning',
-    what: archive.key === 'missing' ? 'it lacks the key of the archive' : null,
-    costs: 'while it leads, nothing is archived',
-    remedy: 'start it with the right --archive-key',
-  },
-  {
-    code: 'read-only-archive',
-    severity: 'warning',
-    what: archive.isReadOnly && archive.setting !== null ? 'it may not write to the archive' : null,
-    costs: 'while it leads, nothing is archived, and the scribes keep more log',
-    remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
-  },
-  {
-    code: 'other-archive',
-    severity: 'warning',
-    ...mismatchOf(archive),
-    costs: 'it follows the log, and not its own options',
-    remedy: 'change its options, or the archive with `archive set`',
-  },
-];
+function checkSettings(alarms: Alarms, archive: ArchiveStatus | undefined): void {
+  alarms.update(NO_ARCHIVE_KEY, archive?.key === 'missing' ? 'it lacks the key of the archive' : null);
+  const mayNotWrite = archive?.isReadOnly === true && archive.setting !== null;
+  alarms.update(READ_ONLY_ARCHIVE, mayNotWrite ? 'it may not write to the archive' : null);
+  const mismatch = archive && mismatchOf(archive);
+  alarms.update(OTHER_ARCHIVE, mismatch?.message ?? null, { cause: mismatch?.detail });
+}
 
-function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<ServiceFinding, 'what' | 'detail'> {
-  if (setting === null) return { what: 'it was started with an archive, but the cluster has none', detail: refusal };
-  if (key === 'unused') return { what: 'it has a key, but the archive is not encrypted' };
-  if (key === 'missing' || wanted === null) return { what: null };
-  if (wanted.url !== setting.url) return { what: 'it was started with another archive', detail: wanted.url };
-  if (wanted.tiering && !setting.tiering) return { what: 'it was started with tiering, which is off' };
-  return {
-    what: wanted.retentionDays === setting.retentionDays ? null : 'it was started with other days of retention',
-  };
+function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<Alarm, 'message' | 'detail'> | null {
+  if (setting === null) return { message: 'it was started with an archive, but the cluster has none', detail: refusal };
+  if (key === 'unused') return { message: 'it has a key, but the archive is not encrypted' };
+  if (key === 'missing' || wanted === null) return null;
+  if (wanted.url !== setting.url) return { message: 'it was started with another archive', detail: wanted.url };
+  if (wanted.tiering && !setting.tiering) return { message: 'it was started with tiering, which is off' };
+  if (wanted.retentionDays !== setting.retentionDays) return { message: 'it was started with other days of retention' };
+  return null;
 }
 
 /** The line in `status`. It quotes errors of the store. */

@@ -1,9 +1,10 @@
 /** Health rules: how fast and how safe the disks of the scribes are, and how much room they have. */
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import { about, type Facts, scribesIn } from './facts.ts';
-import type { Found } from './findings.ts';
+import { alarm } from './kinds.ts';
 
 /** Above this, clients notice each write. A rotating disk needs a fifth of it. */
 const SLOW_MICROS = 50_000;
@@ -28,19 +29,21 @@ function whySlow({ diskTimes = new Map() }: Facts, { scribeId, history }: Scribe
   return `a small write takes ${formatMicros(own)}${typical === null ? '' : `, on the others ${formatMicros(typical)}`}`;
 }
 
-export function checkDisks(facts: Facts): readonly Found[] {
+export function checkDisks(facts: Facts): readonly Alarm[] {
   return scribesIn(facts).flatMap((it) => {
-    const found: Found[] = [];
-    const disk = { ...about(it), where: `disk of scribe ${it.scribeId}` };
+    const found: Alarm[] = [];
+    const disk = { ...about(it), subject: `disk of scribe ${it.scribeId}` };
     const slow = whySlow(facts, it);
-    if (slow !== null) found.push({ code: 'slow-disk', ...disk, state: 'slow', what: slow });
-    if (it.durabilityWarning !== null) found.push({ code: 'unsynced-disk', ...disk, what: it.durabilityWarning });
+    if (slow !== null) found.push(alarm('slow-disk', { ...disk, state: 'slow', message: slow }));
+    if (it.durabilityWarning !== null) found.push(alarm('unsynced-disk', { ...disk, message: it.durabilityWarning }));
     if (it.shortage === 'NO_SPACE')
-      found.push({ code: 'full-disk', ...disk, state: 'no space', what: 'there is no room for the next log file' });
+      found.push(alarm('full-disk', { ...disk, state: 'no space', message: 'there is no room for the next log file' }));
     else if (it.noSpace)
-      found.push({ code: 'idle-scribe', ...about(it), state: 'no files', what: 'it cannot open the next log file' });
+      found.push(
+        alarm('idle-scribe', { ...about(it), state: 'no files', message: 'it cannot open the next log file' }),
+      );
     else if (it.freeBytes !== null && it.freeBytes < LITTLE_BYTES)
-      found.push({ code: 'little-space', ...disk, what: `${formatBytes(it.freeBytes)} are free` });
+      found.push(alarm('little-space', { ...disk, message: `${formatBytes(it.freeBytes)} are free` }));
     return found;
   });
 }

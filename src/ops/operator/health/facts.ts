@@ -16,8 +16,6 @@ export interface Facts {
   readonly own?: HostStatus;
 }
 
-export const CLUSTER = 'the cluster';
-
 export type ServerStatus = ScribeStatus | WorkerStatus;
 
 export const scribesIn = ({ cluster }: Facts): readonly ScribeStatus[] => cluster.scribes.filter(answered);
@@ -26,9 +24,9 @@ export const serversIn = (facts: Facts): readonly ServerStatus[] => [...scribesI
 
 export const idOf = (server: ServerStatus): string => (isScribe(server) ? server.scribeId : server.workerId);
 export const titleOf = (server: ServerStatus): string => `${isScribe(server) ? 'scribe' : 'worker'} ${idOf(server)}`;
-/** The place of a finding that is about this server. */
-export const about = (server: ServerStatus): { readonly where: string; readonly server: string } => ({
-  where: titleOf(server),
+/** The subject of an alarm that is about this server. */
+export const about = (server: ServerStatus): { readonly subject: string; readonly server: string } => ({
+  subject: titleOf(server),
   server: titleOf(server),
 });
 export const keyOf = (server: ServerStatus): string =>

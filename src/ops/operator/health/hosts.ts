@@ -1,9 +1,10 @@
 /** Health rules: clocks, versions, descriptors and certificates of the servers. */
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';
 import { type Facts, serversIn, titleOf } from './facts.ts';
-import type { Found } from './findings.ts';
+import { alarm } from './kinds.ts';
 
 /** Keys expire so much too early or too late. Clocks that are kept right differ by a hundredth of it. */
 const WRONG_MILLIS = 1000;
@@ -18,15 +19,15 @@ const ENDING_MILLIS = 3 * 24 * 3600 * 1000;
 const HERE = 'this machine';
 
 /** The clock in the middle is taken to be right. This machine has one voice, like each server. */
-function checkClocks({ cluster }: Facts): readonly Found[] {
+function checkClocks({ cluster }: Facts): readonly Alarm[] {
   const clocks = [{ server: HERE, aheadMillis: 0, withinMillis: 0 }, ...cluster.clocks];
   const right = median(clocks.map(({ aheadMillis }) => aheadMillis)) ?? 0;
   const middle = clocks.find(({ aheadMillis }) => aheadMillis === right);
   return clocks.flatMap(({ server, aheadMillis, withinMillis }) => {
     const off = aheadMillis - right;
     if (Math.abs(off) - withinMillis - (middle?.withinMillis ?? 0) < WRONG_MILLIS) return [];
-    const what = `it is ${formatSpan(Math.abs(off))} ${off > 0 ? 'ahead of' : 'behind'} the others`;
-    return [{ code: 'wrong-clock', where: `clock of ${server}`, what }];
+    const message = `it is ${formatSpan(Math.abs(off))} ${off > 0 ? 'ahead of' : 'behind'} the others`;
+    return [alarm('wrong-clock', { subject: `clock of ${server}`, message })];
   });
 }
 
@@ -38,30 +39,32 @@ function isOlder(one: string, other: string): boolean {
   return at >= 0 && left[at]! < right[at]!;
 }
 
-function checkVersion({ version }: HostStatus, newest: string, where: string): readonly Found[] {
-  return isOlder(version, newest) ? [{ code: 'old-version', where, what: `it runs ${version}, not ${newest}` }] : [];
+function checkVersion({ version }: HostStatus, newest: string, subject: string): readonly Alarm[] {
+  return isOlder(version, newest)
+    ? [alarm('old-version', { subject, message: `it runs ${version}, not ${newest}` })]
+    : [];
 }
 
-function checkDescriptors({ descriptors }: HostStatus, where: string): readonly Found[] {
+function checkDescriptors({ descriptors }: HostStatus, subject: string): readonly Alarm[] {
   if (descriptors === null) return [];
   const { open, limit } = descriptors;
-  const what =
+  const message =
     open >= FULL_SHARE * limit
       ? `${open} of ${limit} file descriptors are open`
       : `only ${limit} file descriptors are allowed`;
-  return limit < FEW_DESCRIPTORS || open >= FULL_SHARE * limit ? [{ code: 'few-descriptors', where, what }] : [];
+  return limit < FEW_DESCRIPTORS || open >= FULL_SHARE * limit ? [alarm('few-descriptors', { subject, message })] : [];
 }
 
-function checkCertificate({ certificate, wallMillis }: HostStatus, where: string): readonly Found[] {
+function checkCertificate({ certificate, wallMillis }: HostStatus, subject: string): readonly Alarm[] {
   if (certificate === null) return [];
   const { startsMillis, endsMillis } = certificate;
   const left = endsMillis - wallMillis;
   if (left >= Math.max(ENDING_MILLIS, ENDING_SHARE * (endsMillis - startsMillis))) return [];
-  const what = left > 0 ? `it ends in ${formatSpan(left)}` : 'it has ended';
-  return [{ code: 'ending-certificate', where: `certificate of ${where}`, what }];
+  const message = left > 0 ? `it ends in ${formatSpan(left)}` : 'it has ended';
+  return [alarm('ending-certificate', { subject: `certificate of ${subject}`, message })];
 }
 
-export function checkHosts(facts: Facts): readonly Found[] {
+export function checkHosts(facts: Facts): readonly Alarm[] {
   const { own } = facts;
   const servers = serversIn(facts);
   const newest = servers.reduce(

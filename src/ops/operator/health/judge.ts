@@ -1,19 +1,32 @@
 /**
- * The one judge of a cluster's health: statuses in, findings out. `status`, `check`, the dashboard and the metrics only show
- * what it finds. It must never do I/O or read a clock.
+ * The one judge of a cluster's health. It takes the statuses of all servers, and returns the alarms that they have raised together
+ * with those that its rules derive. `status`, `check`, the dashboard and the metrics only show that list. It must never do I/O
+ * or read a clock.
  */
-import type { Health } from '../../../net/status/services.ts';
+import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
+import { isScribe } from '../../../net/rpc/status-queries.ts';
+import { alarmsOf, type Health } from '../../../net/status/services.ts';
 import { checkDisks } from './disks.ts';
-import type { Facts } from './facts.ts';
-import { explain, type Finding } from './findings.ts';
+import { about, type Facts, leaderIn, serversIn } from './facts.ts';
 import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
 import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
-import { checkAlarms } from './services.ts';
 import { checkServing } from './serving.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
+
+/** The alarms that the servers have raised themselves. A server speaks only of itself or of the cluster, whatever it names. */
+function raisedByServers(facts: Facts): readonly Alarm[] {
+  const leader = leaderIn(facts);
+  return serversIn(facts).flatMap((server) => {
+    const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
+    return alarmsOf(server).flatMap((alarm) => {
+      if (alarm.subject !== CLUSTER) return { ...alarm, ...about(server) };
+      return isFormerLeader ? [] : alarm;
+    });
+  });
+}
 
 const RULES = [
   checkServing,
@@ -24,23 +37,24 @@ const RULES = [
   checkHosts,
   checkProtocols,
   checkZones,
+  raisedByServers,
 ];
 
 /** Returns the worst first. */
-export function judge(facts: Facts): readonly Finding[] {
-  const all = [...RULES.flatMap((rule) => rule(facts)).map(explain), ...checkAlarms(facts)];
+export function judge(facts: Facts): readonly Alarm[] {
+  const all = RULES.flatMap((rule) => rule(facts));
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }
 
 /** Unless this is `bad`, every member counts for the quorum, and the next server of a rolling restart may be stopped. */
-export function healthOf(findings: readonly Finding[]): Health {
-  if (findings.some(({ severity }) => severity === 'bad')) return 'bad';
-  return findings.length > 0 ? 'warning' : 'good';
+export function healthOf(alarms: readonly Alarm[]): Health {
+  if (alarms.some(({ severity }) => severity === 'bad')) return 'bad';
+  return alarms.length > 0 ? 'warning' : 'good';
 }
 
 /** `title`: `scribe a`, or `worker w1`. */
-export const findingsAbout = (findings: readonly Finding[], title: string): readonly Finding[] =>
-  findings.filter(({ server }) => server === title);
+export const alarmsAbout = (alarms: readonly Alarm[], title: string): readonly Alarm[] =>
+  alarms.filter(({ server }) => server === title);
 
-/** The state of a server in a table, from the findings about it. */
-export const stateOf = (own: readonly Finding[]): string => own.find(({ state }) => state !== undefined)?.state ?? 'ok';
+/** The state of a server in a table, from the alarms about it. */
+export const stateOf = (own: readonly Alarm[]): string => own.find(({ state }) => state !== undefined)?.state ?? 'ok';

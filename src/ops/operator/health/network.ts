@@ -1,5 +1,6 @@
 /** Health rules: whether servers answer where they are looked for, and whether they reach one another. */
 
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isRefusedCertificate } from '../../../net/links/links.ts';
@@ -16,7 +17,7 @@ import {
   serversIn,
   titleOf,
 } from './facts.ts';
-import type { FindingCode, Found } from './findings.ts';
+import { alarm, type JudgedCode } from './kinds.ts';
 
 /** From this share on, clients notice the losses. */
 const LOSSY_SHARE = 0.01;
@@ -45,23 +46,26 @@ interface Silent {
   readonly linkedTo: readonly string[];
 }
 
-function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Found {
-  if (why.startsWith('WRONG_PROTOCOL')) return { code: 'wrong-protocol', where: `${title} at ${address}`, what: why };
+function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
+  if (why.startsWith('WRONG_PROTOCOL'))
+    return alarm('wrong-protocol', { subject: `${title} at ${address}`, message: why });
   if (answersAt !== null)
-    return { code: 'wrong-address', where: title, what: `it is at ${answersAt}, but looked for at ${address}` };
+    return alarm('wrong-address', { subject: title, message: `it is at ${answersAt}, but looked for at ${address}` });
   const { refusal } = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address) ?? {};
   if (refusal === 'BAD_CERTIFICATE')
-    return { code: 'refused-certificate', where: title, what: `at ${address}: ${why}` };
+    return alarm('refused-certificate', { subject: title, message: `at ${address}: ${why}` });
   const reaching = whoReaches(facts, address);
   if (reaching.length > 0)
-    return { code: 'cut-link', where: `${HERE} → ${title}`, what: `${reaching.join(', ')} reach ${address}: ${why}` };
+    return alarm('cut-link', {
+      subject: `${HERE} → ${title}`,
+      message: `${reaching.join(', ')} reach ${address}: ${why}`,
+    });
   if (linkedTo.length > 0 && !IS_SILENT.test(why))
-    return {
-      code: 'wrong-address',
-      where: title,
-      what: `it is linked to ${linkedTo.join(', ')}, but does not answer at ${address}: ${why}`,
-    };
-  return { code: 'silent-server', where: title, what: `it does not answer at ${address}: ${why}` };
+    return alarm('wrong-address', {
+      subject: title,
+      message: `it is linked to ${linkedTo.join(', ')}, but does not answer at ${address}: ${why}`,
+    });
+  return alarm('silent-server', { subject: title, message: `it does not answer at ${address}: ${why}` });
 }
 
 function silentScribe(facts: Facts, { scribeId, address, why, answersAt }: SilentScribe): Silent {
@@ -81,17 +85,17 @@ function silentWorker(facts: Facts, address: string): Silent {
 /** An address to listen at, where nobody can connect to from another machine. */
 const ANY_HOST = /^(0\.0\.0\.0|\[::\]):/;
 
-const checkAddresses = (facts: Facts): readonly Found[] =>
+const checkAddresses = (facts: Facts): readonly Alarm[] =>
   scribesIn(facts).flatMap((it) => {
     if (!ANY_HOST.test(it.address)) return [];
-    const what = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
-    return [{ code: 'wrong-address', ...about(it), what }];
+    const message = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
+    return [alarm('wrong-address', { ...about(it), message })];
   });
 
-export const codeOfCut = (failure: string | null | undefined): FindingCode =>
+export const codeOfCut = (failure: string | null | undefined): JudgedCode =>
   isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
 
-function checkCuts(facts: Facts): readonly Found[] {
+function checkCuts(facts: Facts): readonly Alarm[] {
   const { brokenLinks } = facts.cluster;
   const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
   const titles = new Map([
@@ -104,25 +108,31 @@ function checkCuts(facts: Facts): readonly Found[] {
     // The leader's links to scribes are judged with the scribes.
     if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
     return [
-      { code: codeOfCut(why), where: `${from} → ${to}`, server: to, what: `${from} does not reach ${address}: ${why}` },
+      alarm(codeOfCut(why), {
+        subject: `${from} → ${to}`,
+        server: to,
+        message: `${from} does not reach ${address}: ${why}`,
+      }),
     ];
   });
 }
 
-function checkLosses(facts: Facts): readonly Found[] {
+function checkLosses(facts: Facts): readonly Alarm[] {
   const titles = new Map(serversIn(facts).map((server) => [keyOf(server), titleOf(server)]));
   return serversIn(facts).flatMap((server) =>
     (server.links?.peers ?? []).flatMap(({ key, line }) => {
       if (line == null || line.lostPackets < FEW_LOSSES || line.lostPackets < LOSSY_SHARE * line.packets) return [];
       const { lostPackets, packets, roundTripMicros } = line;
       const share = `${formatCount(lostPackets)} of ${formatCount(packets)} packets were lost in the last minutes`;
-      const where = `${idOf(server)} → ${titles.get(key) ?? key}`;
-      return [{ code: 'lossy-link', where, what: `${share}; a round trip takes ${formatMicros(roundTripMicros)}` }];
+      const subject = `${idOf(server)} → ${titles.get(key) ?? key}`;
+      return [
+        alarm('lossy-link', { subject, message: `${share}; a round trip takes ${formatMicros(roundTripMicros)}` }),
+      ];
     }),
   );
 }
 
-export function checkNetwork(facts: Facts): readonly Found[] {
+export function checkNetwork(facts: Facts): readonly Alarm[] {
   const { scribes, unreachableWorkers } = facts.cluster;
   const silent = [
     ...scribes.flatMap((it) => (answered(it) ? [] : silentScribe(facts, it))),

@@ -1,7 +1,8 @@
 /** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
+import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../../wire/protocols.ts';
-import { CLUSTER, type Facts, idOf, serversIn } from './facts.ts';
-import type { Found } from './findings.ts';
+import { type Facts, idOf, serversIn } from './facts.ts';
+import { alarm } from './kinds.ts';
 
 function goingBack({ cluster: { configuration } }: Facts, newest: number): string {
   if (configuration === null) return 'whether going back is possible is not known';
@@ -11,14 +12,14 @@ function goingBack({ cluster: { configuration } }: Facts, newest: number): strin
     : `the log needs protocol ${needed}, so there is no going back to an older one`;
 }
 
-export function checkProtocols(facts: Facts): readonly Found[] {
+export function checkProtocols(facts: Facts): readonly Alarm[] {
   const servers = serversIn(facts);
   const newest = Math.max(...servers.map(({ host }) => host.protocol));
   const older = servers.filter((server) => server.host.protocol < newest);
   if (older.length === 0) return [];
   const names = older.map((server) => `${idOf(server)} ${server.host.protocol}`).join(', ');
-  const what = `not all servers speak protocol ${newest} (${names}); ${goingBack(facts, newest)}`;
-  return [{ code: 'mixed-protocols', where: CLUSTER, what }];
+  const message = `not all servers speak protocol ${newest} (${names}); ${goingBack(facts, newest)}`;
+  return [alarm('mixed-protocols', { subject: CLUSTER, message })];
 }
 
 /** One line for each version that runs, and one on going back unless all servers are of the oldest protocol. */

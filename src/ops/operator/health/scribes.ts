@@ -1,11 +1,12 @@
 /** Health rules: whether each scribe does its part. */
 
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { isFenced } from '../monitor/cluster-status.ts';
 import { about, type Facts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';
-import type { Found } from './findings.ts';
+import { alarm } from './kinds.ts';
 import { codeOfCut } from './network.ts';
 
 /** A scribe is slow if it confirms writes so much later than the others, in the median of the last intervals. */
@@ -30,50 +31,55 @@ function muchLonger(facts: Facts, it: ScribeStatus, of: (scribe: ScribeStatus) =
   return { own, others };
 }
 
-function checkDelay(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Found[] {
+function checkDelay(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
   const delays = muchLonger(facts, it, (scribe) => typicalOf(followerOf(scribe, leader)?.delaysMicros));
   if (delays === null) return [];
   const isDisk = muchLonger(facts, it, ({ history }) => typicalOf(history.activity.p50Micros)) !== null;
   const cause = isDisk ? 'its disk is slow' : 'its network or processor is slow, not its disk';
-  const what = `it confirms a write after ${formatMicros(delays.own)}, the others after ${formatMicros(delays.others)}: ${cause}`;
-  return [{ code: 'slow-scribe', ...about(it), state: 'slow', what }];
+  const message = `it confirms a write after ${formatMicros(delays.own)}, the others after ${formatMicros(delays.others)}: ${cause}`;
+  return [alarm('slow-scribe', { ...about(it), state: 'slow', message })];
 }
 
 /** Only the leader knows whether a scribe counts for its quorum: one that is cut off takes itself for up to date. */
-function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Found[] {
+function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
   if (leader.links !== null && !leader.links.peers.some(({ key }) => key === keyOf(it))) {
     const address = foundAt(facts.cluster, it);
     const failure = leader.links.wanted.find((wanted) => wanted.address === address)?.failure;
-    const what = `the leader has no link to ${address}${failure == null ? '' : `: ${failure}`}`;
+    const message = `the leader has no link to ${address}${failure == null ? '' : `: ${failure}`}`;
     return [
-      { code: codeOfCut(failure), ...about(it), where: `${leader.workerId} → ${titleOf(it)}`, state: 'cut off', what },
+      alarm(codeOfCut(failure), {
+        ...about(it),
+        subject: `${leader.workerId} → ${titleOf(it)}`,
+        state: 'cut off',
+        message,
+      }),
     ];
   }
   const durableIndex = followerOf(it, leader)?.durableIndex ?? 0;
   if (durableIndex >= leader.settledIndex) return checkDelay(facts, it, leader);
-  const what =
+  const message =
     durableIndex === 0
       ? 'it has confirmed nothing to this leader'
       : `it lacks ${formatCount(leader.commitIndex - durableIndex)} committed entries`;
-  return [{ code: 'lagging-scribe', ...about(it), state: 'behind', what }];
+  return [alarm('lagging-scribe', { ...about(it), state: 'behind', message })];
 }
 
-export function checkScribes(facts: Facts): readonly Found[] {
+export function checkScribes(facts: Facts): readonly Alarm[] {
   const leader = leaderIn(facts);
-  return scribesIn(facts).flatMap((it): readonly Found[] => {
+  return scribesIn(facts).flatMap((it): readonly Alarm[] => {
     const { state, damaged } = it;
     if (state !== 'ok') {
       const isBlank = state === 'not-member' && it.tail.index === 0;
       const why = isBlank ? ': its directory is new, and only a quorum of the members can let it in' : '';
-      return [{ code: 'idle-scribe', ...about(it), state, what: `its state is ${state}${why}` }];
+      return [alarm('idle-scribe', { ...about(it), state, message: `its state is ${state}${why}` })];
     }
     if (isFenced(it, leader)) {
-      const what = 'its disk has lost entries that it acknowledged';
-      return [{ code: 'fenced-scribe', ...about(it), state: 'fenced', what }];
+      const message = 'its disk has lost entries that it acknowledged';
+      return [alarm('fenced-scribe', { ...about(it), state: 'fenced', message })];
     }
     const found = leader === null || it.noSpace ? [] : checkFollows(facts, it, leader);
     if (damaged.length === 0) return found;
-    const what = `its disk cannot read ${damaged.length} parts of the log`;
-    return [{ code: 'damaged-log', ...about(it), state: 'damaged', what }, ...found];
+    const message = `its disk cannot read ${damaged.length} parts of the log`;
+    return [alarm('damaged-log', { ...about(it), state: 'damaged', message }), ...found];
   });
 }

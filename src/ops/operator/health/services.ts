@@ -1,22 +1,8 @@
-/** Gathers the alarms of all servers, and the texts of their services. It knows no service. */
+/** Gathers the texts of the workers' services. It knows no service. */
 
-import { isScribe, leaderAmong } from '../../../net/rpc/status-queries.ts';
-import { alarmsOf, type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
+import { leaderAmong } from '../../../net/rpc/status-queries.ts';
+import { type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import { about, CLUSTER, type Facts, leaderIn, serversIn } from './facts.ts';
-import type { Finding } from './findings.ts';
-
-export function checkAlarms(facts: Facts): readonly Finding[] {
-  const leader = leaderIn(facts);
-  return serversIn(facts).flatMap((server) =>
-    alarmsOf(server).flatMap(({ code, severity, what, detail, costs, remedy, scope }) => {
-      const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
-      if (scope === 'cluster' && isFormerLeader) return [];
-      const place = scope === 'cluster' ? { where: CLUSTER } : about(server);
-      return { code, ...place, what, ...(detail !== undefined && { detail }), severity, costs, remedy };
-    }),
-  );
-}
 
 /** The texts may have control characters, and quote users' data. */
 export type ServiceTexts = Required<Pick<ServiceStatus, 'lines' | 'tiles' | 'tables'>>;

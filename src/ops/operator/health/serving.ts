@@ -1,13 +1,14 @@
 /** Health rules: whether the cluster serves its clients, with the code that it should, and whether a worker could take over. */
 
+import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { canStore } from '../monitor/cluster-status.ts';
-import { about, CLUSTER, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
-import type { Found } from './findings.ts';
+import { about, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
+import { alarm } from './kinds.ts';
 
 /** A worker that has not come back for longer was taken away. */
 const GONE_MILLIS = 10 * 60_000;
@@ -15,57 +16,66 @@ const GONE_MILLIS = 10 * 60_000;
 const describeMemory = ({ share, limitBytes }: MemoryUse): string =>
   `the state needs ${formatShare(share)} of the ${formatBytes(limitBytes)} that it may take`;
 
-function checkLeader(leader: WorkerStatus): readonly Found[] {
+function checkLeader(leader: WorkerStatus): readonly Alarm[] {
   const { memory, deploy } = leader;
-  const found: Found[] = [];
-  if (isFull(memory)) found.push({ code: 'full-memory', ...about(leader), what: describeMemory(memory) });
+  const found: Alarm[] = [];
+  if (isFull(memory)) found.push(alarm('full-memory', { ...about(leader), message: describeMemory(memory) }));
   if (deploy?.refusal != null) {
-    const what = `the code ${deploy.wanted.slice(0, 6)} was not deployed`;
-    found.push({ code: 'refused-deploy', where: CLUSTER, what, detail: deploy.refusal });
+    const message = `the code ${deploy.wanted.slice(0, 6)} was not deployed`;
+    found.push(alarm('refused-deploy', { subject: CLUSTER, message, detail: deploy.refusal }));
   }
   return found;
 }
 
-/** `isServing`: false if no worker can be ready, for a reason that is a finding already. */
-function checkWorker(it: WorkerStatus, isServing: boolean): readonly Found[] {
+/** `isServing`: false if no worker can be ready, for a reason that is an alarm already. */
+function checkWorker(it: WorkerStatus, isServing: boolean): readonly Alarm[] {
   const { haltedAt, missing, notReady } = it;
-  const halted = { code: 'halted-log', ...about(it), state: 'halted' } as const;
-  if (haltedAt !== null) return [{ ...halted, what: `no scribe that answers can read entry ${haltedAt}` }];
-  if (missing !== null) return [{ ...halted, what: 'committed entries are missing on the scribes that answer' }];
+  const halted = { ...about(it), state: 'halted' };
+  if (haltedAt !== null)
+    return [alarm('halted-log', { ...halted, message: `no scribe that answers can read entry ${haltedAt}` })];
+  if (missing !== null)
+    return [alarm('halted-log', { ...halted, message: 'committed entries are missing on the scribes that answer' })];
   if (notReady === null || !isServing) return [];
-  const what = `it cannot serve: ${codeOf(notReady)}`;
-  return [{ code: 'worker-not-ready', ...about(it), state: 'not ready', what, detail: notReady }];
+  const message = `it cannot serve: ${codeOf(notReady)}`;
+  return [alarm('worker-not-ready', { ...about(it), state: 'not ready', message, detail: notReady })];
 }
 
 /** Workers are in no configuration, so one that is down is known only by the link that another has lost. */
-function checkStandby({ cluster: { workers, unreachableWorkers } }: Facts): readonly Found[] {
+function checkStandby({ cluster: { workers, unreachableWorkers } }: Facts): readonly Alarm[] {
   const [last] = workers;
   if (last === undefined || workers.length > 1 || unreachableWorkers.length > 0) return [];
   const lost = last.history.events.findLast(({ kind, detail }) => kind === 'lost' && detail === 'worker');
   if (lost === undefined || lost.ageMillis >= GONE_MILLIS) return [];
-  const what = `worker ${lost.who} has been gone for ${formatSpan(lost.ageMillis)}, and only ${last.workerId} is left`;
-  return [{ code: 'last-worker', where: CLUSTER, what }];
+  const message = `worker ${lost.who} has been gone for ${formatSpan(lost.ageMillis)}, and only ${last.workerId} is left`;
+  return [alarm('last-worker', { subject: CLUSTER, message })];
 }
 
-export function checkServing(facts: Facts): readonly Found[] {
+export function checkServing(facts: Facts): readonly Alarm[] {
   const { workers, scribes, quorum } = facts.cluster;
   const leader = leaderIn(facts);
-  const found: Found[] = [];
+  const found: Alarm[] = [];
   if (!quorum) {
     const sound = scribesIn(facts).filter((it) => canStore(it, leader)).length;
-    found.push({ code: 'no-quorum', where: CLUSTER, what: `only ${sound} of ${scribes.length} scribes can store` });
+    found.push(
+      alarm('no-quorum', { subject: CLUSTER, message: `only ${sound} of ${scribes.length} scribes can store` }),
+    );
   }
   found.push(...workers.flatMap((it) => checkWorker(it, leader !== null && quorum)));
   if (leader !== null) found.push(...checkLeader(leader));
-  else found.push({ code: 'no-leader', where: CLUSTER, what: `no worker ${workers.length > 0 ? 'leads' : 'answers'}` });
+  else
+    found.push(
+      alarm('no-leader', { subject: CLUSTER, message: `no worker ${workers.length > 0 ? 'leads' : 'answers'}` }),
+    );
   const withoutLease = scribesIn(facts).flatMap((it) => (it.maxLeaseMillis === 0 ? it.scribeId : []));
   if (leader !== null && leader.lease.millis > 0 && !leader.lease.held && withoutLease.length > 0)
-    found.push({ code: 'no-lease', where: CLUSTER, what: `the leader gets no lease from ${withoutLease.join(', ')}` });
+    found.push(
+      alarm('no-lease', { subject: CLUSTER, message: `the leader gets no lease from ${withoutLease.join(', ')}` }),
+    );
   for (const it of workers)
     if (leader !== null && !isFull(leader.memory) && isFull(it.memory))
-      found.push({ code: 'full-standby', ...about(it), what: describeMemory(it.memory) });
+      found.push(alarm('full-standby', { ...about(it), message: describeMemory(it.memory) }));
   const difference = findDifference(workers);
   if (difference !== null)
-    found.push({ code: 'different-states', where: CLUSTER, what: describeDifference(difference) });
+    found.push(alarm('different-states', { subject: CLUSTER, message: describeDifference(difference) }));
   return [...found, ...checkStandby(facts)];
 }

@@ -1,29 +1,30 @@
 /** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
+import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
-import { about, CLUSTER, type Facts, leaderIn, scribesIn } from './facts.ts';
-import type { Found } from './findings.ts';
+import { about, type Facts, leaderIn, scribesIn } from './facts.ts';
+import { alarm } from './kinds.ts';
 
 /** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
 const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;
 
 /** Only the leader's attempts count: a former leader makes no further one, so its last error would stay for ever. */
-function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Found[] {
+function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Alarm[] {
   const { failures, lastError, logBytes: bound } = snapshots;
-  const found: Found[] = [];
+  const found: Alarm[] = [];
   if (lastError !== null) {
-    const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
-    found.push({ code: 'failing-snapshots', where: CLUSTER, what, detail: lastError });
+    const message = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
+    found.push(alarm('failing-snapshots', { subject: CLUSTER, message, detail: lastError }));
   }
   const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
   if (bound === null || sizes.length === 0) return found;
   // A scribe with more lacks only a copy. One with less may lag, so the middle one counts.
   const bytes = median(sizes) ?? 0;
   if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
-    const what = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
-    found.push({ code: 'overdue-snapshot', where: CLUSTER, what });
+    const message = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
+    found.push(alarm('overdue-snapshot', { subject: CLUSTER, message }));
   }
   return found;
 }
@@ -33,39 +34,40 @@ const describe = (objects: ObjectsStatus['damaged']): string =>
     .map(({ id, kind, index }) => (index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`))
     .join(', ');
 
-function checkObjects(it: ScribeStatus): readonly Found[] {
+function checkObjects(it: ScribeStatus): readonly Alarm[] {
   const { damaged, missing, lastError } = it.objects;
   const why = lastError === null ? {} : { detail: lastError };
-  const found: Found[] = [];
+  const found: Alarm[] = [];
   if (damaged.length > 0) {
-    const what = `its disk cannot read ${describe(damaged)}`;
-    found.push({ code: 'damaged-object', ...about(it), state: 'damaged', what, ...why });
+    const message = `its disk cannot read ${describe(damaged)}`;
+    found.push(alarm('damaged-object', { ...about(it), state: 'damaged', message, ...why }));
   }
   if (missing.length > 0)
-    found.push({ code: 'missing-object', ...about(it), what: `it lacks ${describe(missing)}`, ...why });
+    found.push(alarm('missing-object', { ...about(it), message: `it lacks ${describe(missing)}`, ...why }));
   return found;
 }
 
-function checkPacks(it: ScribeStatus): readonly Found[] {
+function checkPacks(it: ScribeStatus): readonly Alarm[] {
   const { damaged, missing, isFull, bytes, lastError } = it.packs;
   const why = lastError === null ? {} : { detail: lastError };
   const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
-  const found: Found[] = [];
+  const found: Alarm[] = [];
   if (damaged > 0) {
-    const what = `its disk cannot read all of ${packs(damaged)}`;
-    found.push({ code: 'damaged-pack', ...about(it), state: 'damaged', what, ...why });
+    const message = `its disk cannot read all of ${packs(damaged)}`;
+    found.push(alarm('damaged-pack', { ...about(it), state: 'damaged', message, ...why }));
   }
   if (isFull)
-    found.push({
-      code: 'full-of-packs',
-      ...about(it),
-      what: `it has no room for more than ${formatBytes(bytes)} of packs`,
-    });
-  if (missing > 0) found.push({ code: 'missing-pack', ...about(it), what: `it lacks ${packs(missing)}`, ...why });
+    found.push(
+      alarm('full-of-packs', {
+        ...about(it),
+        message: `it has no room for more than ${formatBytes(bytes)} of packs`,
+      }),
+    );
+  if (missing > 0) found.push(alarm('missing-pack', { ...about(it), message: `it lacks ${packs(missing)}`, ...why }));
   return found;
 }
 
-export function checkSnapshots(facts: Facts): readonly Found[] {
+export function checkSnapshots(facts: Facts): readonly Alarm[] {
   const leader = leaderIn(facts);
   const scribes = scribesIn(facts);
   return [

@@ -1,9 +1,9 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 
+import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../../base/format.ts';
 import type { Health, StatusTable, StatusTile } from '../../../net/status/services.ts';
-import { CLUSTER } from '../health/facts.ts';
-import { describe, type Finding } from '../health/findings.ts';
+import { describe } from '../health/kinds.ts';
 import type { Charts } from './charts.ts';
 import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
@@ -18,7 +18,8 @@ interface Figure extends StatusTile {
 export interface OverviewText {
   readonly clusterId: string;
   readonly health: Health;
-  readonly problems: readonly string[];
+  /** Each alarm in a few words. */
+  readonly alarms: readonly string[];
   readonly figures: readonly Figure[];
   /** The scribes, the workers, and then the tables of services. */
   readonly tables: readonly StatusTable[];
@@ -92,19 +93,19 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
 }
 
 /** The row of a server tells the rest of what is about that server. */
-function problemOf(finding: Finding): string {
-  const { where, server, state, code } = finding;
+function summaryOf(alarm: Alarm): string {
+  const { subject, server, state, code } = alarm;
   if (server !== undefined) return `${server}: ${state ?? code}`;
-  return where === CLUSTER ? describe(finding) : `${where}: ${describe(finding)}`;
+  return subject === CLUSTER ? describe(alarm) : `${subject}: ${describe(alarm)}`;
 }
 
 export function describeOverview(overview: Overview): OverviewText {
-  const { clusterId, health, findings, scribes, workers, services, charts, events } = overview;
+  const { clusterId, health, alarms, scribes, workers, services, charts, events } = overview;
   const withZone = zoneColumn([...scribes, ...workers].map(({ zone }) => zone));
   return {
     clusterId,
     health,
-    problems: [...new Set(findings.map(problemOf))],
+    alarms: [...new Set(alarms.map(summaryOf))],
     figures: [
       leaderFigure(overview),
       failoverFigure(overview),

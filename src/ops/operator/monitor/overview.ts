@@ -3,6 +3,7 @@
  * failover. Made from the statuses of all servers, for the dashboard and for `top`.
  */
 
+import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatShare } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
@@ -11,8 +12,8 @@ import type { Health } from '../../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../health/facts.ts';
-import { describe, type Finding } from '../health/findings.ts';
-import { findingsAbout, healthOf, judge, stateOf } from '../health/judge.ts';
+import { alarmsAbout, healthOf, judge, stateOf } from '../health/judge.ts';
+import { describe } from '../health/kinds.ts';
 import { followerOf } from '../health/scribes.ts';
 import { describeServices, type ServiceTexts } from '../health/services.ts';
 import { type Charts, chartsOf } from './charts.ts';
@@ -58,7 +59,7 @@ interface WorkerRow {
 export interface Overview {
   readonly clusterId: string;
   readonly health: Health;
-  readonly findings: readonly Finding[];
+  readonly alarms: readonly Alarm[];
   readonly term: number;
   readonly commitIndex: number;
   readonly leader: { readonly id: string; readonly change: LeaderChange | null } | null;
@@ -100,18 +101,18 @@ function behindOf(it: ScribeStatus, leader: WorkerStatus | null): number | null 
     : Math.max(0, leader.commitIndex - known.durableIndex);
 }
 
-function judged(findings: readonly Finding[], title: string): Pick<ScribeRow, 'health' | 'state' | 'why'> {
-  const own = findingsAbout(findings, title);
+function judged(alarms: readonly Alarm[], title: string): Pick<ScribeRow, 'health' | 'state' | 'why'> {
+  const own = alarmsAbout(alarms, title);
   return { health: healthOf(own), state: stateOf(own), why: own.map(describe).join('; ') };
 }
 
-function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: WorkerStatus | null): ScribeRow {
+function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerStatus | null): ScribeRow {
   if (!answered(it))
     return {
       id: it.scribeId ?? '?',
       zone: null,
       address: it.address,
-      ...judged(findings, `scribe ${it.scribeId ?? '?'}`),
+      ...judged(alarms, `scribe ${it.scribeId ?? '?'}`),
       tailIndex: null,
       behindEntries: null,
       delayMicros: null,
@@ -126,7 +127,7 @@ function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: Worke
     id: it.scribeId,
     zone: zoneOf(it),
     address: it.address,
-    ...judged(findings, titleOf(it)),
+    ...judged(alarms, titleOf(it)),
     tailIndex: it.tail.index,
     behindEntries: behindOf(it, leader),
     delayMicros: delayOf(it, leader),
@@ -138,10 +139,10 @@ function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: Worke
   };
 }
 
-const workerRow = (it: WorkerStatus, findings: readonly Finding[], leader: WorkerStatus | null): WorkerRow => ({
+const workerRow = (it: WorkerStatus, alarms: readonly Alarm[], leader: WorkerStatus | null): WorkerRow => ({
   id: it.workerId,
   zone: zoneOf(it),
-  ...judged(findings, titleOf(it)),
+  ...judged(alarms, titleOf(it)),
   role: it === leader ? 'leader' : it.role === 'leader' ? 'former leader' : it.role,
   appliedIndex: it.appliedIndex,
   behindEntries: Math.max(0, it.commitIndex - it.appliedIndex),
@@ -155,9 +156,9 @@ const isFailover = ({ from, how, gapMillis }: LeaderChange): boolean =>
 export function overviewOf(status: ClusterStatus): Overview {
   const reports = status.scribes.filter(answered);
   const leader = leaderAmong(status.workers);
-  const findings = judge({ cluster: status });
-  const scribes = status.scribes.map((it) => scribeRow(it, findings, leader));
-  const workers = status.workers.map((it) => workerRow(it, findings, leader));
+  const alarms = judge({ cluster: status });
+  const scribes = status.scribes.map((it) => scribeRow(it, alarms, leader));
+  const workers = status.workers.map((it) => workerRow(it, alarms, leader));
   const witnesses = [
     ...reports.map(({ scribeId, history }) => ({ by: scribeId, events: history.events })),
     ...status.workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),
@@ -167,8 +168,8 @@ export function overviewOf(status: ClusterStatus): Overview {
   const activity = leader?.history.activity ?? null;
   return {
     clusterId: status.clusterId ?? 'unknown',
-    health: healthOf(findings),
-    findings,
+    health: healthOf(alarms),
+    alarms,
     term: status.term,
     commitIndex: status.commitIndex,
     leader:

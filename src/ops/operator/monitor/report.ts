@@ -30,7 +30,7 @@ function withoutQuotes(worker: WorkerStatus): object {
     ...rest,
     ...Object.fromEntries(TOP_LEVEL_FIGURES.map((name) => [name, numbersIn(figuresOf(worker, name))])),
     services: numbersIn(worker.services),
-    alarms: undefined, // the findings have them
+    alarms: undefined, // the report lists them once, without the texts of errors
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
     deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
@@ -39,17 +39,21 @@ function withoutQuotes(worker: WorkerStatus): object {
 
 /** Rejects if the file exists or cannot be made. `file`: the cluster file, if there is one. */
 export async function writeReport(path: string, verdict: Verdict, file: ClusterFile | null): Promise<void> {
-  const { findings, unknown, cluster, diskTimes } = verdict;
+  const { alarms, unknown, cluster, diskTimes } = verdict;
   const { version, node } = hostStatus(undefined);
   const report = {
     made: new Date(systemClock.wallMillis()).toISOString(),
     version,
     node,
     system: `${process.platform} ${process.arch}`,
-    findings: findings.map(({ detail: _, ...finding }) => finding),
+    alarms: alarms.map(({ detail: _, ...alarm }) => alarm),
     unknown,
     diskTimes,
-    cluster: { ...cluster, workers: cluster.workers.map(withoutQuotes) },
+    cluster: {
+      ...cluster,
+      scribes: cluster.scribes.map((scribe) => ({ ...scribe, alarms: undefined })),
+      workers: cluster.workers.map(withoutQuotes),
+    },
     clusterFile: file,
   };
   await createFile(path, `${JSON.stringify(report, null, 2)}\n`);

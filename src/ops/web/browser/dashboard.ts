@@ -121,9 +121,8 @@ function draw(): void {
   drawChart('delays', 'µs', charts.scribes, charts.intervalMillis);
 }
 
-function showVerdict(health: string, problems: readonly string[]): void {
-  const textContent =
-    problems.length === 0 ? '✓ all is well' : `${health === 'bad' ? '✗' : '!'} ${problems.join('; ')}`;
+function showVerdict(health: string, alarms: readonly string[]): void {
+  const textContent = alarms.length === 0 ? '✓ no alarms' : `${health === 'bad' ? '✗' : '!'} ${alarms.join('; ')}`;
   Object.assign(byId('verdict'), { className: health, textContent });
 }
 
@@ -144,7 +143,7 @@ async function poll(): Promise<void> {
     setTimeout(poll, 1000);
   }
   document.body.className = '';
-  showVerdict(shown.health, shown.problems);
+  showVerdict(shown.health, shown.alarms);
   draw();
 }
 

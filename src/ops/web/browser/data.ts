@@ -56,7 +56,7 @@ export interface Chart {
 export interface DashboardData {
   readonly clusterId: string;
   readonly health: string;
-  readonly problems: readonly string[];
+  readonly alarms: readonly string[];
   readonly figures: readonly (Record<'label' | 'value' | 'note' | 'health', string> & { ageMillis: number | null })[];
   readonly tables: readonly {
     readonly title: string;

@@ -27,8 +27,8 @@ const REPLIES_BETWEEN = 50;
 /** The newest digests of the workers' states. In a status, each follows a checksum of 8 digits and a space. */
 async function digestsOf({ workers, access }: Servers) {
   const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
-  for (const { code, what } of statuses.flatMap((it) => it?.alarms ?? []))
-    if (code === DIVERGED_REPLAY.code) throw new WrongAnswer(`not deterministic, says a worker: ${what}`);
+  for (const { code, message } of statuses.flatMap((it) => it?.alarms ?? []))
+    if (code === DIVERGED_REPLAY.code) throw new WrongAnswer(`not deterministic, says a worker: ${message}`);
   return statuses.flatMap((it) => it?.digests ?? []).map(({ index, digest }) => ({ index, digest: digest.slice(9) }));
 }
 

@@ -1,13 +1,10 @@
-/** What can be found wrong with a running cluster, what each finding costs, and what helps. Services bring further ones. */
-import type { Severity } from '../../../base/alarms/alarms.ts';
+/**
+ * The kinds of alarms that the judge derives from the statuses of all servers, with their costs and remedies. The kinds that a
+ * server raises by itself are in `base/alarms/kinds.ts`, and services bring further ones.
+ */
+import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';
 
-interface Meaning {
-  readonly severity: Severity;
-  readonly costs: string;
-  readonly remedy: string;
-}
-
-export const FINDINGS = {
+export const JUDGED_ALARMS = {
   'no-quorum': {
     severity: 'bad',
     costs: 'nothing new can be written',
@@ -233,29 +230,18 @@ export const FINDINGS = {
     costs: 'it is on fewer disks than it should be',
     remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',
   },
-} as const satisfies Readonly<Record<string, Meaning>>;
+} as const satisfies Readonly<Record<string, Omit<AlarmKind, 'code' | 'scope'>>>;
 
-export type FindingCode = keyof typeof FINDINGS;
+export type JudgedCode = keyof typeof JUDGED_ALARMS;
 
-/** What a rule has found. `where`: the server or the link. `what`: what is wrong there, and how much. */
-export interface Found {
-  readonly code: FindingCode;
-  readonly where: string;
-  readonly what: string;
-  /** The text of an error. It may quote a command, so bug reports leave it out. */
-  readonly detail?: string;
-  /** The server that it is about, if any: `scribe a`, or `worker w1`. */
-  readonly server?: string;
-  /** What a table shows as the state of that server, in a word or two. */
-  readonly state?: string;
+/** The alarm for what a rule has found. One look at the statuses does not show since when it has been so. */
+export function alarm(
+  code: JudgedCode,
+  found: Pick<Alarm, 'subject' | 'message' | 'detail' | 'server' | 'state'>,
+): Alarm {
+  return { code, ...JUDGED_ALARMS[code], ...found, sinceMillis: null };
 }
-
-export interface Finding extends Omit<Found, 'code'>, Meaning {
-  /** One of `FINDINGS`, or a service's own. */
-  readonly code: string;
-}
-
-export const explain = (found: Found): Finding => ({ ...found, ...FINDINGS[found.code] });
 
 /** What is wrong, with the text of the error if there is one. */
-export const describe = ({ what, detail }: Finding): string => (detail === undefined ? what : `${what} (${detail})`);
+export const describe = ({ message, detail }: Alarm): string =>
+  detail === undefined ? message : `${message} (${detail})`;
