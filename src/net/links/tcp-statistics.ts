@@ -1,5 +1,5 @@
 /** Tells how many packets a TCP connection has lost lately. Without this, the losses of last month would hide those of today. */
-import type { TcpCounts } from '../../base/addon/socket-handle.ts';
+import type { TcpCounts } from '../socket-handle.ts';
 
 /** What the kernel knows of the quality of a connection. */
 export interface TcpStatus {

@@ -5,7 +5,7 @@ import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { bestOf, nameOf, tilesOf, warningsOf } from './findings.ts';
-import { onHosts, threadsTable } from './hosts/tables.ts';
+import { onHosts, threadsTable } from './host-tables.ts';
 import { loadCurves, openCurves, openPoints } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';

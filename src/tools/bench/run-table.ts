@@ -8,7 +8,7 @@ import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { costTable } from '../machine/costs.ts';
 import { answeringSteps, nameOf, timesAsMuch } from './findings.ts';
-import { aloneTable, hostsTable } from './hosts/tables.ts';
+import { aloneTable, hostsTable } from './host-tables.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
 

@@ -20,7 +20,7 @@ import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { UserMachine } from '../machine/calls.ts';
-import { type HostNames, observe } from './hosts/observer.ts';
+import { type HostNames, observe } from './host-observer.ts';
 
 type Mode = 'embedded' | 'client';
 

@@ -3,7 +3,7 @@ import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../ops/web/report-page.ts';
 import { limitTile } from '../bench/findings.ts';
-import { aloneTable, hostsTable, onHosts } from '../bench/hosts/tables.ts';
+import { aloneTable, hostsTable, onHosts } from '../bench/host-tables.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { isSameLoad, type Point } from './load-choice.ts';
 import { settingsTableOf } from './settings-table.ts';

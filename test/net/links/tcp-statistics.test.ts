@@ -1,8 +1,8 @@
 /** Packets that a connection has lost, counted over the last two intervals. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { TcpCounts } from '../../../src/base/addon/socket-handle.ts';
 import { TcpStatistics } from '../../../src/net/links/tcp-statistics.ts';
+import type { TcpCounts } from '../../../src/net/socket-handle.ts';
 
 test('a line forgets what it lost more than two intervals ago', () => {
   let counts: TcpCounts | null = null;

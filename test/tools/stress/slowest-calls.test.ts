@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Recorder } from '../../../src/tools/load/recorder.ts';
-import { explainSlowCalls } from '../../../src/tools/stress/report/fault-costs.ts';
-import { RECOVERY, slowestCallsOf } from '../../../src/tools/stress/report/slowest-calls.ts';
+import { explainSlowCalls } from '../../../src/tools/stress/fault-costs.ts';
+import { RECOVERY, slowestCallsOf } from '../../../src/tools/stress/slowest-calls.ts';
 
 test('the slowest calls are counted for the fault or recovery in which they ended', () => {
   const recorder = new Recorder(0);

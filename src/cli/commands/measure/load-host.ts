@@ -4,7 +4,7 @@ import { parse } from 'node:path';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
 import { portableModule } from '../../../node/machine/bundle.ts';
-import type { HostNames } from '../../../tools/bench/hosts/observer.ts';
+import type { HostNames } from '../../../tools/bench/host-observer.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { type Host, lastLines } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';

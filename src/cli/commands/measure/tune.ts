@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { aloneTable } from '../../../tools/bench/hosts/tables.ts';
+import { aloneTable } from '../../../tools/bench/host-tables.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';

@@ -1,8 +1,8 @@
 /** Turns the bytes of a connection into WebSocket frames and back. Either Node's streams do that, or the addon does. */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
-import { handleOf } from '../../../base/addon/socket-handle.ts';
 import { RUNTIME } from '../../../base/runtime.ts';
+import { handleOf } from '../../socket-handle.ts';
 import { MARK_BYTES } from './receipts.ts';
 import type { ListenOptions } from './transport.ts';
 import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';

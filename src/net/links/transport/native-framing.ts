@@ -4,8 +4,8 @@
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
-import { descriptorOf, handleOf } from '../../../base/addon/socket-handle.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
+import { descriptorOf, handleOf } from '../../socket-handle.ts';
 import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
 import type { Framing, FramingHandlers, FramingOptions } from './framing.ts';
 import { BINARY } from './ws-frames.ts';

@@ -1,7 +1,7 @@
 /** A link on one of Node's sockets, after the upgrade to WebSocket: its close handshake, pings and signs of life. */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
-import { countsOf, type TcpCounts } from '../../../base/addon/socket-handle.ts';
+import { countsOf, type TcpCounts } from '../../socket-handle.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import { CLOSE_ABNORMAL, CLOSE_NO_CODE, CLOSE_TRY_LATER, closeReason } from './close-codes.ts';
 import { watchDrain } from './drain.ts';

@@ -1,8 +1,8 @@
 /** The interface of all transports: binary frames over a link that may break at any moment and lose frames (R15). */
 
 import type { NativeLink, NativeLinks } from '../../../base/addon/addon.ts';
-import type { TcpCounts } from '../../../base/addon/socket-handle.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
+import type { TcpCounts } from '../../socket-handle.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 
 export interface Link {

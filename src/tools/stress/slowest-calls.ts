@@ -1,7 +1,7 @@
 /** Finds out what sets the 99th percentile of a run: when the slowest calls ended, and how busy the processors were then. */
-import { countsOf } from '../../load/latencies.ts';
-import type { StressResult } from '../run.ts';
-import type { FaultRecord } from '../timeline.ts';
+import { countsOf } from '../load/latencies.ts';
+import type { StressResult } from './run.ts';
+import type { FaultRecord } from './timeline.ts';
 
 /** Stands for the name of a fault from the end of any fault until the cluster is whole again. */
 export const RECOVERY = 'recovery';

@@ -1,11 +1,11 @@
 /** The report of a run as a page: the verdict, throughput and latency over time, each fault as a shaded part of it. */
 
-import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../../base/format.ts';
-import { median } from '../../../base/statistics.ts';
-import { type Chart, type ChartEvent, formatClock } from '../../../ops/web/browser/data.ts';
-import { pageOf, phraseTile, type Table, type Tile, timeAxis } from '../../../ops/web/report-page.ts';
-import type { StressResult } from '../run.ts';
+import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
+import { median } from '../../base/statistics.ts';
+import { type Chart, type ChartEvent, formatClock } from '../../ops/web/browser/data.ts';
+import { pageOf, phraseTile, type Table, type Tile, timeAxis } from '../../ops/web/report-page.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
+import type { StressResult } from './run.ts';
 import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 
 const span = (millis: number): string => formatMicros(millis * 1000);

@@ -1,10 +1,10 @@
 /** What each kind of fault has cost the clients, why, and what an operator can do about it. */
 
-import { median } from '../../../base/statistics.ts';
-import { BUSY } from '../../bench/limit.ts';
-import type { FaultName } from '../faults.ts';
-import type { FaultRecord } from '../timeline.ts';
+import { median } from '../../base/statistics.ts';
+import { BUSY } from '../bench/limit.ts';
+import type { FaultName } from './faults.ts';
 import { RECOVERY, type SlowShare } from './slowest-calls.ts';
+import type { FaultRecord } from './timeline.ts';
 
 interface Explanation {
   readonly waitsFor: string;

@@ -1,9 +1,9 @@
 /** Puts the hardware, and what a load has used of it, into tables. */
-import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../../base/format.ts';
-import type { LinkFigures } from '../../../net/rpc/probes.ts';
-import type { Table } from '../../../ops/web/report-page.ts';
-import { type Hardware, lastOfQuorum, quorumDisk } from '../../load/hardware.ts';
-import type { Utilization } from '../../load/utilization.ts';
+import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
+import type { LinkFigures } from '../../net/rpc/probes.ts';
+import type { Table } from '../../ops/web/report-page.ts';
+import { type Hardware, lastOfQuorum, quorumDisk } from '../load/hardware.ts';
+import type { Utilization } from '../load/utilization.ts';
 
 const shown = (value: number | undefined, format: (value: number) => string): string =>
   value === undefined ? '' : format(value);

@@ -1,6 +1,6 @@
 /** What lies below one of Node's sockets. Node does not document it, so every part may be missing. */
 import type { Socket } from 'node:net';
-import { type TcpCounts, tcpCounts } from './addon.ts';
+import { type TcpCounts, tcpCounts } from '../base/addon/addon.ts';
 
 export type { TcpCounts };
 

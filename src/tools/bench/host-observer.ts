@@ -1,16 +1,16 @@
 /** Asks the servers of a cluster, be it temporary or running, what their hardware allows and what a load uses of it. */
 import { hostname, networkInterfaces } from 'node:os';
-import { commitQuorumOf } from '../../../core/quorum.ts';
-import { isLoopback, splitAddress } from '../../../net/address.ts';
-import { Peers } from '../../../net/rpc/peers.ts';
-import { askUsage, linksOf, measureLinks } from '../../../net/rpc/probes.ts';
-import { askEach, probeDiskOf, scribesAmong } from '../../../net/rpc/status-queries.ts';
-import { hostStatus } from '../../../net/status/process-status.ts';
-import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
-import { timelineOf } from '../../../ops/operator/monitor/timeline.ts';
-import { diskIn, type Hardware, hostOf, type ScribeHardware } from '../../load/hardware.ts';
-import { type MeasuredSystem, ownReading } from '../../load/subject.ts';
-import type { Reading } from '../../load/utilization.ts';
+import { commitQuorumOf } from '../../core/quorum.ts';
+import { isLoopback, splitAddress } from '../../net/address.ts';
+import { Peers } from '../../net/rpc/peers.ts';
+import { askUsage, linksOf, measureLinks } from '../../net/rpc/probes.ts';
+import { askEach, probeDiskOf, scribesAmong } from '../../net/rpc/status-queries.ts';
+import { hostStatus } from '../../net/status/process-status.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
+import { timelineOf } from '../../ops/operator/monitor/timeline.ts';
+import { diskIn, type Hardware, hostOf, type ScribeHardware } from '../load/hardware.ts';
+import { type MeasuredSystem, ownReading } from '../load/subject.ts';
+import type { Reading } from '../load/utilization.ts';
 
 /** By the address of a host, the name by which the user knows it. */
 export type HostNames = Readonly<Record<string, string>>;
