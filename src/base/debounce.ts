@@ -11,7 +11,7 @@ export class Debounce<T> {
   #seen: T;
   #since = 0;
   #toldAt = Number.NEGATIVE_INFINITY;
-  #timeout = MIN_MILLIS;
+  #delayMillis = MIN_MILLIS;
 
   /** `told` is what operators expect at startup, such as "no error". Nothing is reported until the value differs. */
   constructor(told: T) {
@@ -22,9 +22,9 @@ export class Debounce<T> {
   shouldReport(value: T, now: number, isUrgent = false): boolean {
     if (value !== this.#seen) this.#since = now;
     this.#seen = value;
-    if (value === this.#told || now - this.#since < (isUrgent ? MIN_MILLIS : this.#timeout)) return false;
+    if (value === this.#told || now - this.#since < (isUrgent ? MIN_MILLIS : this.#delayMillis)) return false;
     const isFlapping = now - this.#toldAt < FORGET_MILLIS;
-    this.#timeout = isFlapping ? Math.min(MAX_MILLIS, 2 * this.#timeout) : MIN_MILLIS;
+    this.#delayMillis = isFlapping ? Math.min(MAX_MILLIS, 2 * this.#delayMillis) : MIN_MILLIS;
     this.#toldAt = now;
     this.#told = value;
     return true;

@@ -8,15 +8,15 @@ import { systemClock } from './clock.ts';
  */
 export class PeriodicTask {
   readonly #millis: number;
-  readonly #poll: () => Promise<void>;
+  readonly #task: () => Promise<void>;
   readonly #failed: (error: unknown) => void;
   #cancel: () => void = () => {};
   #isStopped = false;
 
   /** The first look comes after `millis`. If one rejects, `failed` is called, and the looks go on. */
-  constructor(millis: number, poll: () => Promise<void>, failed: (error: unknown) => void) {
+  constructor(millis: number, task: () => Promise<void>, failed: (error: unknown) => void) {
     this.#millis = millis;
-    this.#poll = poll;
+    this.#task = task;
     this.#failed = failed;
     this.#later();
   }
@@ -29,7 +29,7 @@ export class PeriodicTask {
 
   #later(): void {
     this.#cancel = systemClock.setTimer(this.#millis, async () => {
-      await this.#poll().catch(this.#failed);
+      await this.#task().catch(this.#failed);
       if (!this.#isStopped) this.#later();
     });
   }

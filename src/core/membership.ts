@@ -162,7 +162,7 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
   }
   if (isDone(now, change)) return { kind: 'same' };
   if (typeof goal === 'string') return refused(goal);
-  return { kind: 'append', configuration: nonVoters(now, goal) ? { ...now, target: goal } : joint(now, goal) };
+  return { kind: 'append', configuration: addsScribes(now, goal) ? { ...now, target: goal } : joint(now, goal) };
 }
 
 export function nextStep(
@@ -182,7 +182,7 @@ const joint = (outgoing: Voters, goal: Voters): Configuration => ({ ...goal, out
 const holds = (set: readonly ScribeMember[], storageUuid: StorageUuid): boolean =>
   set.some((member) => member.storageUuid === storageUuid);
 
-const nonVoters = ({ scribes }: Voters, goal: Voters): boolean =>
+const addsScribes = ({ scribes }: Voters, goal: Voters): boolean =>
   goal.scribes.some((member) => !holds(scribes, member.storageUuid));
 
 const isJoining = ({ scribes, target }: Configuration, scribeId: ScribeId): boolean =>

@@ -25,7 +25,7 @@ export class ConnectionLimiter<T> {
   readonly #known = new Set<T>();
   /** Unidentified connections that the last check found. The next check closes those that are still unidentified. */
   #old: ReadonlySet<T> = new Set();
-  #poll: NodeJS.Timeout | null = null;
+  #pollTimer: NodeJS.Timeout | null = null;
 
   constructor(options: ConnectionLimiterOptions<T>) {
     this.#options = options;
@@ -71,15 +71,16 @@ export class ConnectionLimiter<T> {
 
   /** Closes the connections whose peers have not identified themselves. */
   close(): void {
-    if (this.#poll !== null) clearTimeout(this.#poll);
-    this.#poll = null;
+    if (this.#pollTimer !== null) clearTimeout(this.#pollTimer);
+    this.#pollTimer = null;
     for (const guest of this.#unauthenticated.keys()) this.#evict(guest);
   }
 
   #firstToGo(): T | undefined {
-    let max = 0;
+    let mostConnections = 0;
     let source = '';
-    for (const [from, count] of this.#unauthenticatedByHost) if (count > max) [source, max] = [from, count];
+    for (const [from, count] of this.#unauthenticatedByHost)
+      if (count > mostConnections) [source, mostConnections] = [from, count];
     for (const [guest, from] of this.#unauthenticated) if (from === source) return guest;
     return undefined;
   }
@@ -89,10 +90,10 @@ export class ConnectionLimiter<T> {
     this.#options.evict(guest);
   }
 
-  #forget(anonymous: T): boolean {
-    const source = this.#unauthenticated.get(anonymous);
+  #forget(guest: T): boolean {
+    const source = this.#unauthenticated.get(guest);
     if (source === undefined) return false;
-    this.#unauthenticated.delete(anonymous);
+    this.#unauthenticated.delete(guest);
     const count = this.#unauthenticatedByHost.get(source)! - 1;
     if (count > 0) this.#unauthenticatedByHost.set(source, count);
     else this.#unauthenticatedByHost.delete(source);
@@ -100,8 +101,8 @@ export class ConnectionLimiter<T> {
   }
 
   #schedulePoll(): void {
-    this.#poll ??= setTimeout(() => {
-      this.#poll = null;
+    this.#pollTimer ??= setTimeout(() => {
+      this.#pollTimer = null;
       for (const guest of this.#unauthenticated.keys()) if (this.#old.has(guest)) this.#evict(guest);
       this.#old = new Set(this.#unauthenticated.keys());
       if (this.#unauthenticated.size > 0) this.#schedulePoll();

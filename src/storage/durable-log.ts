@@ -92,7 +92,7 @@ export class DurableLog extends Sublog {
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
       onDurable: (ticket) => commit.durable(ticket),
-      onBlockedOnSpace: (shortage) => commit.strand(shortage),
+      onBlockedOnSpace: (shortage) => commit.rejectBlocked(shortage),
       onFailure: (error) => {
         commit.fail(error);
         for (const sublog of sublogs.values()) sublog.wakeReaders();

@@ -72,9 +72,9 @@ export class Journal {
       ...rest
     } = options;
     const failed = (error: Error): void => onFailure(toScriptoriumError(error) as ScriptoriumError);
-    const space = (shortage: Error | null): void =>
+    const reportSpace = (shortage: Error | null): void =>
       onSpace(shortage && (toScriptoriumError(shortage) as ScriptoriumError));
-    const blockedOnSpace = (shortage: Error): void =>
+    const reportBlockedOnSpace = (shortage: Error): void =>
       onBlockedOnSpace(toScriptoriumError(shortage) as ScriptoriumError);
     const open = async (): Promise<Journal> => {
       const native = new (addon().NativeJournal)(
@@ -82,8 +82,8 @@ export class Journal {
         onDurable,
         failed,
         onDamage,
-        space,
-        blockedOnSpace,
+        reportSpace,
+        reportBlockedOnSpace,
       );
       const opened = await native.open();
       return new Journal(native, opened.identity, opened.report);

@@ -264,7 +264,7 @@ export class TickCommit {
   }
 
   /** Called when appended records wait for disk space. Their callers should not wait so long: they get an error now. */
-  strand(shortage: ScriptoriumError): void {
+  rejectBlocked(shortage: ScriptoriumError): void {
     const unknown = new ScriptoriumError(shortage.code, shortage.message, { cause: shortage, outcome: 'unknown' });
     for (let handed = this.#oldest; handed !== null; handed = handed.next) {
       this.#pending.abandonBefore(handed.place, unknown);

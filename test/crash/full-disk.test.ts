@@ -60,17 +60,17 @@ class FullDisk {
   }
 }
 
-/** Opens the log at `path`; `space` resolves when it has heard that there is room again. */
-async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableLog; space: Promise<void> }> {
+/** Opens the log at `path`; `spaceReturned` resolves when it has heard that there is room again. */
+async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableLog; spaceReturned: Promise<void> }> {
   let heard: () => void = () => {};
-  const space = new Promise<void>((resolve) => {
+  const spaceReturned = new Promise<void>((resolve) => {
     heard = resolve;
   });
   const onSpace = (shortage: ScriptoriumError | null): void => void (shortage === null && heard());
   const directory = join(path, 'log');
   return {
     log: await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES, writeMode, onSpace }),
-    space,
+    spaceReturned,
   };
 }
 
@@ -108,14 +108,14 @@ async function withDisk(fileSystem: FileSystem, place: string, use: (path: strin
 }
 
 async function goOn(path: string, shared: readonly string[], writeMode: WriteMode): Promise<void> {
-  const { log, space } = await open(path, writeMode);
+  const { log, spaceReturned } = await open(path, writeMode);
   await log.append(ENTRY);
   const disk = await FullDisk.make(path, shared);
   await appendUntilFull(log);
   const last = log.lastIndex;
   await assertHolds(log, last);
   disk.free();
-  await holding(space);
+  await holding(spaceReturned);
   assert.equal(await log.append(ENTRY), last + 2, 'what was unknown is there');
   await log.close();
   const again = await open(path, writeMode);
@@ -135,7 +135,7 @@ async function closeAndOpen(path: string, shared: readonly string[], writeMode: 
   assert.ok(full.log.lastIndex >= last);
   await appendUntilFull(full.log);
   disk.free();
-  await holding(full.space);
+  await holding(full.spaceReturned);
   const next = await full.log.append(ENTRY);
   assert.ok(next > last);
   await full.log.close();

@@ -68,7 +68,7 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
 }
 
 /** Opens the log on a disk that the power left so, and looks for what had been acknowledged. */
-async function poll(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
+async function checkAfterCut(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
   const mounted = await mountAll(fileSystem, image, place, fileSystem.besides ?? ['-o', 'loop']);
   try {
     const directory = join(mounted.path, DIRECTORY);
@@ -114,7 +114,7 @@ async function cutAndInspect(fileSystem: FileSystem, folder: string, recording: 
       // Nothing of what was not flushed, all of it, or any part.
       const share = [0, 1, 0.5, 0.1, 0.9][cut % 5] as number;
       recording.cut(after, fileSystem.bytes, () => random.chance(share), image);
-      await poll(fileSystem, image, place, texts.slice(0, at + 1)).catch((cause: unknown) => {
+      await checkAfterCut(fileSystem, image, place, texts.slice(0, at + 1)).catch((cause: unknown) => {
         failures.push(
           new Error(`cut ${cut}, after ${after} of ${recording.length}, ${share} of the rest: ${cause}`, { cause }),
         );

@@ -52,9 +52,9 @@ export class Recording {
 
   /** Flushes, and bytes written, for one durable write: the median of those that were alone. */
   cost(): { readonly flushes: number; readonly bytes: number } {
-    const locations = this.marks().slice(0, LONE_ENTRIES);
-    const costs = locations.slice(1).map(({ after }, at) => {
-      const between = this.#notes.slice((locations[at] as { after: number }).after, after);
+    const marks = this.marks().slice(0, LONE_ENTRIES);
+    const costs = marks.slice(1).map(({ after }, at) => {
+      const between = this.#notes.slice((marks[at] as { after: number }).after, after);
       return {
         flushes: between.filter(({ kind }) => kind === KIND.flush).length,
         bytes: between.reduce((sum, { kind, length }) => sum + (kind === KIND.mark ? 0 : length), 0),

@@ -235,14 +235,14 @@ export class Bodies {
     const { slot, part } = entry;
     const setting = this.#setting;
     if (entry.crashed !== null) return entry.crashed;
-    const routes: Record<string, () => Part> = {};
-    if (part.kind === 'worker') routes['crashes and starts'] = () => crashWorker(setting, slot, part, this.#members);
+    const ways: Record<string, () => Part> = {};
+    if (part.kind === 'worker') ways['crashes and starts'] = () => crashWorker(setting, slot, part, this.#members);
     else {
       for (let kept = 0; kept <= part.pending.length; kept++)
-        routes[`crashes with ${kept} of ${part.pending.length} writes done, and starts`] = () =>
+        ways[`crashes with ${kept} of ${part.pending.length} writes done, and starts`] = () =>
           crashScribe(setting, slot, part, kept);
     }
-    entry.crashed = this.#outcomes(body, routes);
+    entry.crashed = this.#outcomes(body, ways);
     return entry.crashed;
   }
 

@@ -37,11 +37,9 @@ export interface Exchange {
   readonly rename: (text: string) => string;
 }
 
-function adminCommands(items: readonly number[]): number[][] {
+function permutations(items: readonly number[]): number[][] {
   if (items.length === 0) return [[]];
-  return items.flatMap((first) =>
-    adminCommands(items.filter((item) => item !== first)).map((rest) => [first, ...rest]),
-  );
+  return items.flatMap((first) => permutations(items.filter((item) => item !== first)).map((rest) => [first, ...rest]));
 }
 
 const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, at) => from + at);
@@ -51,8 +49,8 @@ export function exchanges(cast: Cast, alike: number): readonly Exchange[] {
   const fixed = range(alike, cast.scribes - alike);
   const workers = range(cast.scribes, cast.workers);
   const found: Exchange[] = [];
-  for (const first of adminCommands(range(0, alike))) {
-    for (const last of alike === 0 ? [workers] : adminCommands(workers)) {
+  for (const first of permutations(range(0, alike))) {
+    for (const last of alike === 0 ? [workers] : permutations(workers)) {
       const slots = [...first, ...fixed, ...last];
       found.push({ slots, rename: renaming(cast, slots) });
     }

@@ -3,13 +3,13 @@ const WIDTH = 4; // first, second, value: a place of its own in one line of the 
 
 export class Pairs {
   #count = 0;
-  #locations = 1 << 12;
-  #entries = new Int32Array(WIDTH * this.#locations).fill(-1);
+  #capacity = 1 << 12;
+  #entries = new Int32Array(WIDTH * this.#capacity).fill(-1);
 
   /** -1 when nothing was put there. */
   get(first: number, second: number): number {
     const entries = this.#entries;
-    const mask = this.#locations - 1;
+    const mask = this.#capacity - 1;
     for (let place = hash(first, second) & mask; ; place = (place + 1) & mask) {
       const key = entries[WIDTH * place] as number;
       if (key === -1) return -1;
@@ -19,12 +19,12 @@ export class Pairs {
 
   /** Once for each pair. */
   put(first: number, second: number, value: number): void {
-    if (2 * ++this.#count > this.#locations) this.#grow();
+    if (2 * ++this.#count > this.#capacity) this.#grow();
     this.#enter(first, second, value);
   }
 
   #enter(first: number, second: number, value: number): void {
-    const mask = this.#locations - 1;
+    const mask = this.#capacity - 1;
     let place = hash(first, second) & mask;
     while (this.#entries[WIDTH * place] !== -1) place = (place + 1) & mask;
     this.#entries[WIDTH * place] = first;
@@ -34,8 +34,8 @@ export class Pairs {
 
   #grow(): void {
     const entries = this.#entries;
-    this.#locations *= 2;
-    this.#entries = new Int32Array(WIDTH * this.#locations).fill(-1);
+    this.#capacity *= 2;
+    this.#entries = new Int32Array(WIDTH * this.#capacity).fill(-1);
     for (let at = 0; at < entries.length; at += WIDTH) {
       const first = entries[at] as number;
       if (first !== -1) this.#enter(first, entries[at + 1] as number, entries[at + 2] as number);

@@ -209,15 +209,15 @@ export class Search {
   #answer(state: Int32Array, moved: number): void {
     const slots = this.#slots;
     state[slots + moved] = this.#saidBy(state, moved);
-    for (let quiet = 0, slot = moved, fresh = moved; quiet < slots; ) {
+    for (let quiet = 0, slot = moved, lastChanged = moved; quiet < slots; ) {
       slot = (slot + 1) % slots;
       quiet++;
       const before = state[slots + slot] as number;
-      if (slot !== moved && fresh === moved && !this.#isFresh(state, slot, moved)) continue;
+      if (slot !== moved && lastChanged === moved && !this.#isFresh(state, slot, moved)) continue;
       const after = this.#saidBy(state, slot);
       if (after === before) continue;
       state[slots + slot] = after;
-      fresh = slot;
+      lastChanged = slot;
       quiet = 0;
     }
   }

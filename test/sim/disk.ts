@@ -92,9 +92,9 @@ export class Image {
 
   /** The same log and snapshots, to be changed apart from this one. */
   duplicate(): Image {
-    const duplicate = new Image(this.hardState, this.nodes, this.commit);
-    this.copyTo(duplicate);
-    return duplicate;
+    const copy = new Image(this.hardState, this.nodes, this.commit);
+    this.copyTo(copy);
+    return copy;
   }
 
   private copyTo(image: Image): void {
@@ -194,8 +194,8 @@ export class Image {
 
   /** A copy to go back to: an old backup, or a snapshot of the machine. */
   copy(): () => void {
-    const duplicate = this.duplicate();
-    return () => duplicate.copyTo(this);
+    const copy = this.duplicate();
+    return () => copy.copyTo(this);
   }
 
   /** What a scribe that starts on this disk recovers. */

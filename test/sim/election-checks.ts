@@ -39,11 +39,12 @@ class HeardConfigurations {
   /** `tip`: where its log ends. `probed`: what the answers to its newest probe told. Mostly exactly one. */
   inForce(tip: LogNode | null, probed: readonly LoggedConfiguration[]): readonly Configuration[] {
     const own = ownOf(tip);
-    let min: EntryId = own?.id ?? { index: 0, term: 0 };
-    for (const { id } of probed) if (notBehind(id, min) && !refutes(tip, id) && !this.#isSuperseded(id)) min = id;
+    let oldestInForce: EntryId = own?.id ?? { index: 0, term: 0 };
+    for (const { id } of probed)
+      if (notBehind(id, oldestInForce) && !refutes(tip, id) && !this.#isSuperseded(id)) oldestInForce = id;
     const known = own === null ? this.#heard : [own, ...this.#heard];
     return known
-      .filter(({ id }) => notBehind(id, min) && (same(id, min) || !refutes(tip, id)))
+      .filter(({ id }) => notBehind(id, oldestInForce) && (same(id, oldestInForce) || !refutes(tip, id)))
       .map(({ configuration }) => configuration);
   }
 

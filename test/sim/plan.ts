@@ -196,8 +196,8 @@ function chooseFaults(random: Random): ReadonlyMap<FaultKind, number> {
   if (manner < 0.2) return new Map(FEUD.map((kind) => [kind, 100 + 300 * random.next()]));
   const few = manner < 0.55;
   const kinds = few ? [random.pick(PICKED), random.pick(TELLING)] : random.subset(PICKED, random.pick([0.2, 0.5]));
-  const throttle = few ? random.pick([300, 900]) : random.pick([60, 200, 600]);
-  return new Map(kinds.map((kind) => [kind, throttle * (0.5 + random.next())]));
+  const intervalMillis = few ? random.pick([300, 900]) : random.pick([60, 200, 600]);
+  return new Map(kinds.map((kind) => [kind, intervalMillis * (0.5 + random.next())]));
 }
 
 function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | 'quietLogBytes' | 'hearingMillis'> {

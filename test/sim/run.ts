@@ -233,12 +233,12 @@ class Run {
     const { schedule } = this.world;
     const until = schedule.now + millis;
     const max = this.events + millis * MAX_EVENTS_PER_MILLI;
-    let scanned = schedule.now;
+    let polledAt = schedule.now;
     while (schedule.runNext(until)) {
       if (++this.events > max) throw new Violation('message-storm', `${this.events} events`);
-      if (schedule.now - scanned < POLL_EVERY_MILLIS) continue;
+      if (schedule.now - polledAt < POLL_EVERY_MILLIS) continue;
       if (done()) return true;
-      scanned = schedule.now;
+      polledAt = schedule.now;
     }
     return done();
   }

@@ -73,9 +73,9 @@ describe('simulator', () => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
-    const locations = FAULT_KINDS.flatMap((kind) => STAGES.map((stage) => `${kind} while ${stage}`));
-    for (const place of locations) assert.ok((atlas.get(place) ?? 0) > 0, `never: ${place}`);
-    const rarest = locations.sort((left, right) => (atlas.get(left) ?? 0) - (atlas.get(right) ?? 0)).slice(0, 3);
+    const places = FAULT_KINDS.flatMap((kind) => STAGES.map((stage) => `${kind} while ${stage}`));
+    for (const place of places) assert.ok((atlas.get(place) ?? 0) > 0, `never: ${place}`);
+    const rarest = places.sort((left, right) => (atlas.get(left) ?? 0) - (atlas.get(right) ?? 0)).slice(0, 3);
     context.diagnostic(`rarest: ${rarest.map((place) => `${place} ${atlas.get(place)}`).join(', ')}`);
   });
 

@@ -261,11 +261,11 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
   context.after(() => disk.remove());
   const directory = join(disk.path, 'journal');
   await (await freshJournal(directory)).journal.close();
-  let space: () => void = () => {};
+  let spaceReturned: () => void = () => {};
   const again = new Promise<void>((resolve) => {
-    space = resolve;
+    spaceReturned = resolve;
   });
-  const opened = await TestJournal.open(directory, { onSpace: (shortage) => shortage === null && space() });
+  const opened = await TestJournal.open(directory, { onSpace: (shortage) => shortage === null && spaceReturned() });
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1, entryBytes: MEBIBYTE })));
   const ballast = takeInodes(disk);
   let index = 1;

@@ -50,7 +50,7 @@ test('S27: nobody is kept waiting for room: what was handed over is unknown, and
   const handed = [commit.append(log, entry), commit.append(log, entry)];
   await endOfTurn();
   const waiting = commit.whenDurable(journal.tickets);
-  commit.strand(new ScriptoriumError('NO_SPACE', 'the disk is full'));
+  commit.rejectBlocked(new ScriptoriumError('NO_SPACE', 'the disk is full'));
   for (const each of [...handed, waiting]) await assert.rejects(each, { code: 'NO_SPACE', outcome: 'unknown' });
   assert.ok(commit.pendingBytes > 0);
   const next = commit.append(log, entry);

@@ -106,8 +106,8 @@ export class Primary {
       };
       if (!this.isOpen) return this.#cancelDump();
       this.barrier.mark({
-        make: async (min) => {
-          dump = await Dump.begin(this.#control, min).catch((error: unknown) => {
+        make: async (minOffset) => {
+          dump = await Dump.begin(this.#control, minOffset).catch((error: unknown) => {
             reject(error);
             return null;
           });

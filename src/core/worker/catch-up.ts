@@ -270,11 +270,11 @@ export class CatchUp {
 
   /** The least busy scribe that can continue the log after `prev`, or can correct the log if `prev` is outdated. */
   #idlest(prev: EntryId): PeerKey | undefined {
-    let [best, min]: [PeerKey | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
+    let [best, leastLoad]: [PeerKey | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
     for (const [key, { asOf, unread }] of this.#donors) {
       const canTell = (asOf.index > prev.index || asOf.term > prev.term) && !unread.has(prev.index);
       const load = this.#underWay(key).length;
-      if (canTell && load < min && this.#state.linked(key)) [best, min] = [key, load];
+      if (canTell && load < leastLoad && this.#state.linked(key)) [best, leastLoad] = [key, load];
     }
     return best;
   }

@@ -30,7 +30,7 @@ export class Succession {
   #toldAt = 0;
   #quorumAt: number | null = null;
   /** The time when the leader was lost, its term, and the wait before an election. Null while a leader is live. */
-  #missed: { readonly at: number; readonly term: Term; readonly timeout: number } | null = null;
+  #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
   #stood = false;
 
   constructor(state: WorkerState) {
@@ -45,7 +45,7 @@ export class Succession {
     const missed = this.#missed;
     if (missed === null || this.#stood) return Number.POSITIVE_INFINITY;
     const unit = this.#state.options.electionTimeoutMinMillis;
-    if (this.#quorumAt === null) return missed.at + unit * (missed.timeout + lagShare(this.#lag));
+    if (this.#quorumAt === null) return missed.at + unit * (missed.waitShare + lagShare(this.#lag));
     return this.#quorumAt + unit * (TURN * this.#turn + lagShare(this.#lag));
   }
 
@@ -71,7 +71,7 @@ export class Succession {
 
   #miss(term: Term): void {
     const { now, random } = this.#state;
-    const before = this.#missed ?? { at: now, term, timeout: TURN * (1 + random()) };
+    const before = this.#missed ?? { at: now, term, waitShare: TURN * (1 + random()) };
     this.#missed = { ...before, term: Math.max(term, before.term) };
   }
 

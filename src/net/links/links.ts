@@ -532,21 +532,21 @@ export class Links {
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
-  /** True if `nonVoter` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
-  #isCopy(nonVoter: PeerLink, older: PeerLink): boolean {
-    if (nonVoter.peer.role !== 'scribe' || nonVoter.listensAt === older.listensAt || !older.isAlive) return false;
-    const { scribeId, storageUuid } = nonVoter.peer;
-    const what = `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, and at ${nonVoter.listensAt}, which is not served`;
+  /** True if `newcomer` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
+  #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
+    if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;
+    const { scribeId, storageUuid } = newcomer.peer;
+    const what = `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, and at ${newcomer.listensAt}, which is not served`;
     this.#alarms.raise(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
     return true;
   }
 
-  #reportDuplicate(nonVoter: Peer): void {
-    if (nonVoter.role !== 'worker' || nonVoter.identity.workerId === LOG_READER) return;
+  #reportDuplicate(newcomer: Peer): void {
+    if (newcomer.role !== 'worker' || newcomer.identity.workerId === LOG_READER) return;
     const own = identifyPeer(this.#identity).peer;
-    const duplicate = findDuplicate(nonVoter.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
+    const duplicate = findDuplicate(newcomer.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
     if (duplicate === null) return;
-    const { workerId, address } = nonVoter.identity;
+    const { workerId, address } = newcomer.identity;
     const what = `two workers run under one id: ${workerId} at ${duplicate.address} and at ${address}`;
     this.#alarms.raise(DUPLICATE_SERVER, what, { key: workerId, forMillis: DUPLICATE_MILLIS });
   }

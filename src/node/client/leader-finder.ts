@@ -407,7 +407,7 @@ class StandbyConnections {
   }
 
   #openLater(millis: number): void {
-    if (this.#closed || this.#space <= 0 || this.#missing.length === 0) return;
+    if (this.#closed || this.#freeStandbys <= 0 || this.#missing.length === 0) return;
     this.#cancelOpening ??= systemClock.setTimer(millis, () => {
       this.#cancelOpening = null;
       this.#openMissing();
@@ -420,16 +420,16 @@ class StandbyConnections {
     return known.filter((it) => it !== this.#used && !this.#connections.has(it) && !this.#dialling.has(it));
   }
 
-  get #space(): number {
+  get #freeStandbys(): number {
     return MAX_STANDBYS - this.#connections.size - this.#dialling.size;
   }
 
   #openMissing(): void {
     const missing = this.#missing;
-    const space = Math.min(this.#space, missing.length);
-    for (let count = 0; count < space; count++)
+    const dials = Math.min(this.#freeStandbys, missing.length);
+    for (let count = 0; count < dials; count++)
       void this.#dial(missing[(this.#turn + count) % missing.length] as string);
-    this.#turn += space;
+    this.#turn += dials;
   }
 
   async #dial(address: string): Promise<void> {

@@ -34,9 +34,9 @@ export class RunningCode {
    * Returns false for an order in the entry `index` that changes no code, as when another order came first. Throws
    * CODE_MISSING if the log is for another state machine than this worker has.
    */
-  obeys(command: Swap, index: number): boolean {
-    const { from, to } = command;
-    if (isNamingCommand(command)) {
+  obeys(swap: Swap, index: number): boolean {
+    const { from, to } = swap;
+    if (isNamingCommand(swap)) {
       // A second leader may have written a name before it knew of the first one. It says nothing.
       if (this.isNamed) return false;
       this.#checkName(to);

@@ -65,8 +65,8 @@ export class WorkerSearch {
     if (isLed) void known.note(workers);
     this.#failedSearches = hasMoved && !isLed ? this.#failedSearches + 1 : 0;
     if (!hasMoved && this.#calls) this.#call([]);
-    const timeout = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
-    if (this.#failedSearches < timeout) return;
+    const pollsBeforeSearch = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
+    if (this.#failedSearches < pollsBeforeSearch) return;
     const others = members.filter((member) => member.storageUuid !== storageUuid);
     const told = await this.#peers.scribes(others.map((other) => other.address));
     const toldOf = told.flatMap(({ status }) => [...(status.leader ? [status.leader] : []), ...(status.workers ?? [])]);

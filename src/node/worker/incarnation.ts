@@ -97,17 +97,17 @@ export class WorkerIncarnation {
   }
 
   static async start(options: WorkerIncarnationOptions): Promise<WorkerIncarnation> {
-    const host = await startHost(options, (code) => fetchBundle(current.#bundlePlace, code));
-    const current: WorkerIncarnation = new WorkerIncarnation(options, host);
+    const host = await startHost(options, (code) => fetchBundle(incarnation.#bundlePlace, code));
+    const incarnation: WorkerIncarnation = new WorkerIncarnation(options, host);
     try {
       for (const name of host.requiredServices) await preload(options.serviceTable[name]!);
-      await current.#links.listen({ host: options.host, port: options.port });
+      await incarnation.#links.listen({ host: options.host, port: options.port });
     } catch (error) {
-      await current.stop();
+      await incarnation.stop();
       throw error;
     }
-    current.#links.want(new Set(options.scribes));
-    return current;
+    incarnation.#links.want(new Set(options.scribes));
+    return incarnation;
   }
 
   get driver(): WorkerDriver | null {

@@ -29,10 +29,10 @@ export function judgeBank({ operations, ledger }: BankPhase): string | null {
     if (operation.action.kind === 'transfer') transfers.set(operation.action.id, operation);
 
   /** By the length of the ledger after each transfer. */
-  const locations = new Map<number, Place>([[0, { id: 0, balances: new Array(ACCOUNTS).fill(0) }]]);
+  const places = new Map<number, Place>([[0, { id: 0, balances: new Array(ACCOUNTS).fill(0) }]]);
   const found = new Set<number>();
   let bytes = 0;
-  let balances: readonly number[] = locations.get(0)!.balances;
+  let balances: readonly number[] = places.get(0)!.balances;
   for (const text of ledger.split(',').slice(0, -1)) {
     const id = Number(text);
     const operation = transfers.get(id);
@@ -43,7 +43,7 @@ export function judgeBank({ operations, ledger }: BankPhase): string | null {
     const { from, to, amount } = operation.action;
     balances = balances.map((balance, at) => balance + (at === to ? amount : 0) - (at === from ? amount : 0));
     bytes += text.length + 1;
-    locations.set(bytes, { id, balances });
+    places.set(bytes, { id, balances });
   }
 
   for (const operation of operations) {
@@ -51,7 +51,7 @@ export function judgeBank({ operations, ledger }: BankPhase): string | null {
     if (ending.kind !== 'answered') continue;
     const answer = ending.result;
     if (action.kind === 'transfer' && !found.has(action.id)) return `acknowledged and lost: ${describe(operation)}`;
-    const place = locations.get(answer.ledgerBytes);
+    const place = places.get(answer.ledgerBytes);
     if (place === undefined) return `no moment has a ledger of that length: ${describe(operation)}`;
     if (action.kind === 'transfer' && place.id !== action.id)
       return `${describe(operation)}, but the ledger has transfer ${place.id} there`;
@@ -60,7 +60,7 @@ export function judgeBank({ operations, ledger }: BankPhase): string | null {
     if (answer.balances.join() !== expected.join())
       return `${describe(operation)}, but the balances there were ${expected.join(' ')}`;
   }
-  return outOfOrder(operations, new Map([...locations].map(([at, { id }]) => [id, at])));
+  return outOfOrder(operations, new Map([...places].map(([at, { id }]) => [id, at])));
 }
 
 interface Effect {

@@ -59,9 +59,9 @@ export function contendersOf(points: readonly Point[], goal: Goal): readonly Poi
   const choice = chooseLoad(points, goal);
   if (choice === null) return [];
   const loose = goal && { ...goal, belowMicros: goal.belowMicros * (1 + FIRST_TOLERANCE) };
-  const min = (1 - FIRST_TOLERANCE) * choice.best.throughput;
+  const minThroughput = (1 - FIRST_TOLERANCE) * choice.best.throughput;
   return points.filter(
-    (point) => point === choice.point || (keeps(loose, point.latencyMicros) && point.throughput >= min),
+    (point) => point === choice.point || (keeps(loose, point.latencyMicros) && point.throughput >= minThroughput),
   );
 }
 

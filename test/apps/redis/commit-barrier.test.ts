@@ -21,13 +21,13 @@ class World {
   marks = 0;
   hasSpace = true;
   #inTransit = Buffer.alloc(0);
-  #outlier = 0;
+  #moment = 0;
   /** The latest moment at which the worker is known to have led. */
   #ledAt = -1;
   #questions: (() => void)[] = [];
   #answers: (() => void)[] = [];
   #confirmations: (() => void)[] = [];
-  readonly #appended: { readonly entry: Uint8Array; readonly outlier: number }[] = [];
+  readonly #appended: { readonly entry: Uint8Array; readonly moment: number }[] = [];
   readonly #joiner = new ReplicationJoiner();
 
   constructor() {
@@ -36,12 +36,12 @@ class World {
       offset: START,
       firstEntry: Uint8Array.of(1),
       askOffset: () => this.#askOffset(),
-      append: (entry) => this.hasSpace && this.#appended.push({ entry, outlier: this.#outlier++ }) > 0,
+      append: (entry) => this.hasSpace && this.#appended.push({ entry, moment: this.#moment++ }) > 0,
       confirm: () =>
         new Promise((resolve) => {
-          const outlier = this.#outlier++;
+          const moment = this.#moment++;
           this.#confirmations.push(() => {
-            this.#ledAt = Math.max(this.#ledAt, outlier);
+            this.#ledAt = Math.max(this.#ledAt, moment);
             resolve();
           });
         }),
@@ -56,7 +56,7 @@ class World {
     const effects = Buffer.alloc(bytes, `${this.replies} `);
     this.executed.push(effects);
     this.#inTransit = Buffer.concat([this.#inTransit, effects]);
-    const [number, shows, came] = [this.replies++, endOf(this.executed), this.#outlier++];
+    const [number, shows, came] = [this.replies++, endOf(this.executed), this.#moment++];
     this.barrier.after(() => {
       assert.ok(endOf(this.committed) >= shows, 'a reply shows only what is committed');
       assert.ok(this.#ledAt > came, 'the worker has led after the reply came');
@@ -100,9 +100,9 @@ class World {
   }
 
   commit(): void {
-    const { entry, outlier } = this.#appended.shift() ?? {};
-    if (entry === undefined || outlier === undefined) return;
-    this.#ledAt = Math.max(this.#ledAt, outlier);
+    const { entry, moment } = this.#appended.shift() ?? {};
+    if (entry === undefined || moment === undefined) return;
+    this.#ledAt = Math.max(this.#ledAt, moment);
     if (entry[0] !== 1) this.committed.push(...this.#joiner.add(entry));
     this.barrier.entryCommitted();
   }

@@ -188,10 +188,10 @@ describe('a candidate whose donor fails', () => {
       reader.append(1, ORIGIN, [], 0); // the leader lives
       sizes.push(...asked(reader.tick()).map(({ read }) => read.maxBytes));
     }
-    const [min] = reader.fetch('b', upTo) as [Asked];
-    assert.deepEqual([...sizes, min.read.maxBytes], [65_536, 32_768, 16_384, 16_384]);
+    const [smallest] = reader.fetch('b', upTo) as [Asked];
+    assert.deepEqual([...sizes, smallest.read.maxBytes], [65_536, 32_768, 16_384, 16_384]);
     const big = log(new Array(40).fill(1)).map((each) => ({ ...each, bytes: new Uint8Array(4096) }));
-    const [next] = asked(reader.answer(min, new Donor('b', big))) as [Asked];
+    const [next] = asked(reader.answer(smallest, new Donor('b', big))) as [Asked];
     assert.ok(next.read.maxBytes > 16_384);
   });
 

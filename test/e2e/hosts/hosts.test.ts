@@ -181,8 +181,8 @@ class Hosts {
   /** With names, nobody needs to be told. */
   async tellWhereScribesAre(): Promise<void> {
     if (this.#hasNames) return;
-    const locations = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
-    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${locations}`);
+    const addresses = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
+    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${addresses}`);
   }
 
   get #hasNames(): boolean {

@@ -16,7 +16,7 @@ const DISTANCE = 30;
 export class Network {
   readonly naming: Naming;
   /** Where each host is now, by the number that commands know it by. */
-  readonly #locations = new Map<HostNumber, HostNumber>();
+  readonly #places = new Map<HostNumber, HostNumber>();
 
   constructor(naming: Naming) {
     this.naming = naming;
@@ -47,7 +47,7 @@ export class Network {
 
   /** Gives the host another address. It keeps its name. */
   move(host: HostNumber): void {
-    const to = this.#locations.get(host)! + DISTANCE;
+    const to = this.#places.get(host)! + DISTANCE;
     for (const family of ['-4', '-6']) sh(`ip -n vm${host} ${family} addr flush dev eth0`);
     this.#settle(host, to);
   }
@@ -56,14 +56,14 @@ export class Network {
   translate(text: string): string {
     return text.replace(/\b10\.0\.0\.(\d+)(:?)/g, (_all, number: string, colon: string) => {
       if (this.naming === 'names') return `host${number}.example${colon}`;
-      const place = this.#locations.get(Number(number)) ?? Number(number);
+      const place = this.#places.get(Number(number)) ?? Number(number);
       if (this.naming === 'IPv4') return `10.0.0.${place}${colon}`;
       return colon === '' ? `fd00::${place}` : `[fd00::${place}]:`;
     });
   }
 
   remove(): void {
-    for (const host of this.#locations.keys()) unplug(host);
+    for (const host of this.#places.keys()) unplug(host);
     sh('ip link delete switch');
   }
 
@@ -71,10 +71,10 @@ export class Network {
     sh(
       `ip -n vm${host} addr add 10.0.0.${place}/24 dev eth0; ip -n vm${host} addr add fd00::${place}/64 dev eth0 nodad`,
     );
-    this.#locations.set(host, place);
-    for (const known of this.#locations.keys()) {
+    this.#places.set(host, place);
+    for (const known of this.#places.keys()) {
       // Debian has the own name lead to 127.0.1.1.
-      const lines = [...this.#locations].map(
+      const lines = [...this.#places].map(
         ([number, at]) => `${number === known ? '127.0.1.1' : `10.0.0.${at}`} host${number}.example\n`,
       );
       writeFileSync(`/etc/netns/vm${known}/hosts`, lines.join(''));

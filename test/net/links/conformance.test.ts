@@ -307,9 +307,9 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       const unauthenticated = await Promise.all(
         Array.from({ length: 100 }, () => rawConnect(server.listener.port, context)),
       );
-      for (const [turn, anonymous] of unauthenticated.entries()) {
-        anonymous.on('error', () => undefined);
-        if (turn % 2 === 0) anonymous.write(UPGRADE);
+      for (const [turn, connection] of unauthenticated.entries()) {
+        connection.on('error', () => undefined);
+        if (turn % 2 === 0) connection.write(UPGRADE);
       }
       const after = await dial(transport, server.address);
       for (const [turn, end] of [before, after].entries()) {

@@ -144,7 +144,7 @@ test('M03 a snapshot may take longer than the deadline, but none of its blocks',
   };
   const isStuck = (error: unknown): boolean => isScriptoriumError(error) && /no progress/.test(error.message);
   const block = `fill 1 ${BLOCK_BYTES}`;
-  const locations = ['snapshot', 'restore'].map(async (place) => {
+  const checks = ['snapshot', 'restore'].map(async (place) => {
     await transferLeadership(
       ...Array<string[]>(10)
         .fill([block, `sleep in ${place}`])
@@ -152,5 +152,5 @@ test('M03 a snapshot may take longer than the deadline, but none of its blocks',
     );
     await assert.rejects(transferLeadership(block, `loop in ${place}`), isStuck);
   });
-  await Promise.all(locations);
+  await Promise.all(checks);
 });

@@ -9,11 +9,11 @@ const SOON = 2;
 const polls = (steps: number): Promise<number> =>
   new Promise((resolve) => {
     const awake = setInterval(() => undefined, 1000); // a watchdog alone keeps no process alive
-    let scanned = 0;
-    const place = (): string => `${Math.min(scanned++, steps)}`;
+    let polled = 0;
+    const place = (): string => `${Math.min(polled++, steps)}`;
     const watchdog = new Watchdog(SOON, place, () => {
       clearInterval(awake);
-      resolve(scanned);
+      resolve(polled);
     });
     watchdog.progress(true);
   });

@@ -161,12 +161,12 @@ test('C11: a query that waits for what is never applied is given up when nobody 
     code: 'DEADLINE_EXCEEDED',
     outcome: 'not-executed',
   });
-  const longDeadline = ask(applier, 1, '?', 10 * TIMEOUT);
+  const patientRead = ask(applier, 1, '?', 10 * TIMEOUT);
   clock.advance(2 * TIMEOUT);
   await late;
   applier.push([command(1, 'x')]);
   await applied;
-  assert.equal(Buffer.from(await longDeadline).toString(), '1/1/1:x');
+  assert.equal(Buffer.from(await patientRead).toString(), '1/1/1:x');
   clock.advance(TIMEOUT);
   assert.deepEqual(clock.pending, [], 'nothing is looked through where nothing waits');
 });

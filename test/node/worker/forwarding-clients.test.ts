@@ -11,9 +11,9 @@ import { CLUSTER, ScriptedWorker } from '../client/scripted-worker.ts';
 const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 /** Passed on to the leader at `address`, as a worker does. */
-const passOn = (routes: ForwardingClients, address: string, name: string): Promise<Proposed> =>
+const passOn = (forwarding: ForwardingClients, address: string, name: string): Promise<Proposed> =>
   new Calls().start({}, (call) => {
-    void routes.to(address).then((client) => {
+    void forwarding.to(address).then((client) => {
       client.passOn(call, EncodedCommands.of([Buffer.from(name)]), (error) => call.reject(error));
     });
   });
@@ -22,11 +22,11 @@ describe('the ways to leaders elsewhere', () => {
   test('N13: a leader that lost the lead and got it back answers what it was sent before', async () => {
     await using one = await ScriptedWorker.welcoming();
     await using other = await ScriptedWorker.welcoming();
-    const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
+    const forwarding = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
     const calls: Promise<Proposed>[] = [];
     const asked: Awaited<ReturnType<ScriptedWorker['request']>>[] = [];
     for (const leader of [one, other, one, other, one]) {
-      calls.push(passOn(routes, leader.address, 'command'));
+      calls.push(passOn(forwarding, leader.address, 'command'));
       asked.push(await leader.request());
     }
     for (const [position, { request, answer }] of asked.entries())
@@ -36,14 +36,14 @@ describe('the ways to leaders elsewhere', () => {
       answers.map(({ firstIndex }) => firstIndex),
       [10, 11, 12, 13, 14],
     );
-    await routes.close();
+    await forwarding.close();
   });
 
   test('N13: leaders that come and go without end do not keep more than so many links open', async () => {
     await using one = await ScriptedWorker.welcoming();
     await using other = await ScriptedWorker.welcoming();
-    const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
-    const oldest = assert.rejects(passOn(routes, one.address, 'command'), {
+    const forwarding = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
+    const oldest = assert.rejects(passOn(forwarding, one.address, 'command'), {
       code: 'CONNECTION_LOST',
       outcome: 'unknown',
     });
@@ -52,12 +52,12 @@ describe('the ways to leaders elsewhere', () => {
     const rest: Promise<void>[] = [];
     for (let changes = 0; changes < 10; changes++) {
       const leader = changes % 2 === 0 ? other : one;
-      rest.push(assert.rejects(passOn(routes, leader.address, 'command'), { outcome: 'unknown' }));
+      rest.push(assert.rejects(passOn(forwarding, leader.address, 'command'), { outcome: 'unknown' }));
       await leader.request();
     }
     await parted;
     await oldest;
-    await routes.close();
+    await forwarding.close();
     await Promise.all(rest);
   });
 });

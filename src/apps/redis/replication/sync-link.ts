@@ -57,12 +57,12 @@ async function readLine(socket: Socket): Promise<string> {
 
 function readable(socket: Socket): Promise<void> {
   return new Promise((resolve, reject) => {
-    const poll = (): void => {
-      socket.off('readable', poll).off('close', poll);
+    const wake = (): void => {
+      socket.off('readable', wake).off('close', wake);
       if (socket.destroyed) reject(new Error('the Redis server closed the connection'));
       else resolve();
     };
-    if (socket.destroyed) poll();
-    else socket.on('readable', poll).on('close', poll);
+    if (socket.destroyed) wake();
+    else socket.on('readable', wake).on('close', wake);
   });
 }

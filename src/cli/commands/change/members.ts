@@ -61,7 +61,7 @@ const carrying = {
 };
 /** Scribes that have all moved look for the workers first. */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
-const nonVoter = 'Where the non-voter listens, started with `scribe --join`';
+const NON_VOTER_DESCRIPTION = 'Where the non-voter listens, started with `scribe --join`';
 
 const contacts = ({ workers: named, ...settings }: Settings<typeof whom>): Promise<Contacts> =>
   readContacts(settings, named);
@@ -193,7 +193,7 @@ const addMember = defineCommand({
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
     ...whom,
-    nonVoter: address({ description: `${nonVoter}.` }),
+    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}.` }),
     ...quorumChoice,
     ...carrying,
   },
@@ -241,7 +241,7 @@ const replaceMember = defineCommand({
   options: {
     ...whom,
     id: identifier({ description: 'The scribe whose disk is to go.' }),
-    nonVoter: address({ description: `${nonVoter}; without it where the old one did.` }),
+    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}; without it where the old one did.` }),
     ...carrying,
   },
   async run(settings) {

@@ -173,7 +173,7 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
     );
   if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
   const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
-  const nonVoter =
+  const formatToJoin =
     cluster === null || id === undefined
       ? null
       : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
@@ -194,8 +194,8 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
   };
   const { start } = scribeRole(settings, dir, log);
   const node = await start(place).catch(async (error: unknown) => {
-    if (nonVoter === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
-    await nonVoter();
+    if (formatToJoin === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
+    await formatToJoin();
     return await start(place);
   });
   return { node, security, ended: node.failed, whyNotReady: () => node.status().notReady, stop: () => node.stop() };

@@ -98,13 +98,13 @@ export class Prerequisites {
     const wanted = ids.filter((id) => id > coldThrough && !this.#packs.has(id));
     if (wanted.length === 0) return;
     const [left, read] = [wanted.values(), await scribes.packReader()];
-    const loop = async (): Promise<void> => {
+    const uploadRest = async (): Promise<void> => {
       for (const id of left) {
         await archive.putPack(id, await read(id), signal);
         this.#packs.add(id);
       }
     };
-    await allEnded(Array.from({ length: PACKS_AT_ONCE }, loop));
+    await allEnded(Array.from({ length: PACKS_AT_ONCE }, uploadRest));
   }
 
   /** If the scribes have lost a bundle, the archive is still good for workers that are started with that code. */

@@ -181,9 +181,9 @@ function eventsIn(kind: LinkEvent['kind'], group: readonly Told[]): readonly Lin
   const events: LinkEvent[] = [];
   const ageMillis = group[0]?.event.ageMillis ?? 0;
   for (;;) {
-    const [max] = [...neighbours].toSorted(([, one], [, other]) => other.size - one.size);
-    if (max === undefined || max[1].size === 0) return events;
-    const [server, others] = max;
+    const [busiest] = [...neighbours].toSorted(([, one], [, other]) => other.size - one.size);
+    if (busiest === undefined || busiest[1].size === 0) return events;
+    const [server, others] = busiest;
     events.push({ kind, ageMillis, server, others: [...others].toSorted() });
     neighbours.delete(server);
     for (const left of neighbours.values()) left.delete(server);

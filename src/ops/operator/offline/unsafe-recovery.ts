@@ -405,7 +405,7 @@ function bestFirst(logs: readonly SurvivingLog[]): [SurvivingLog, ...SurvivingLo
   const byTail = logs.toSorted((left, right) => compareIds(right.tail, left.tail));
   const [first] = byTail;
   if (first === undefined) throw new ScriptoriumError('BAD_OPTION', 'at least one directory is needed');
-  const { commit } = byTail.reduce((max, it) => (it.commit.index > max.commit.index ? it : max));
+  const { commit } = byTail.reduce((furthest, it) => (it.commit.index > furthest.commit.index ? it : furthest));
   const best = byTail.find((it) => it.holds(commit)) ?? first;
   return [best, ...byTail.filter((it) => it !== best)];
 }

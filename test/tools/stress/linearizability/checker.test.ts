@@ -322,15 +322,15 @@ type Call = typeof call extends fc.Arbitrary<infer T> ? T : never;
 function execute(calls: readonly Call[]): Operation[] {
   let value: Value;
   return calls.map(({ action, before, after, fate }, position) => {
-    const outlier = 10 * position + 5;
-    const startedAt = outlier - before;
+    const moment = 10 * position + 5;
+    const startedAt = moment - before;
     const client = `${position}`;
     if (fate === 'lost before') return { client, key: 'k', action, startedAt, ending: { kind: 'unknown' } };
     if (fate === 'refused before') return { client, key: 'k', action, startedAt, ending: { kind: 'not-executed' } };
     const step = perform(value, action);
     value = step.value;
     const ending: Ending =
-      fate === 'lost after' ? { kind: 'unknown' } : { kind: 'answered', at: outlier + after, result: step.result };
+      fate === 'lost after' ? { kind: 'unknown' } : { kind: 'answered', at: moment + after, result: step.result };
     return { client, key: 'k', action, startedAt, ending };
   });
 }
