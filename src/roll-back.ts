@@ -2,12 +2,12 @@
 
 import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
-import { checkArgument, integer, optionsCheck, required, rule } from './base/options.ts';
-import type { MachineCode } from './core/types.ts';
+import { checkArgument, integer, OBJECT, optionsCheck, required, rule } from './base/options.ts';
 import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
 import { Client } from './node/client/client.ts';
+import type { OfferedCode } from './node/machine/code.ts';
 import { CodeLibrary } from './node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './ops/operator/control/members.ts';
 import { previewAt, swapCodeIf } from './ops/operator/control/swap.ts';
@@ -26,12 +26,21 @@ export interface RollbackOptions {
    * @defaultValue the code that ran before the migration
    */
   readonly module?: URL | undefined;
+  /**
+   * The settings of `module`. Without `module`, the old code comes back with the settings that it last ran with.
+   * @defaultValue `{}`
+   */
+  readonly settings?: object | undefined;
 }
+
+/** The old code, if the operator names it. */
+type OldSource = Pick<RollbackOptions, 'module' | 'settings'>;
 
 const checkOptions = optionsCheck<RollbackOptions>({
   workers: required(WORKER_ADDRESSES),
   tls: TLS,
   module: rule('a URL', (value) => value instanceof URL),
+  settings: OBJECT,
 });
 const PLAN = rule('what planRollback has resolved with', (plan) => Array.isArray(Object(plan).groups));
 /** The root of the package loads no application unasked. */
@@ -48,7 +57,7 @@ const DEADLINE_MILLIS = 30_000;
  */
 export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('version', version, integer(1));
-  return await withContacts(options, async (contacts) => (await planFor(contacts, version, options.module)).plan);
+  return await withContacts(options, async (contacts) => (await planFor(contacts, version, options)).plan);
 }
 
 /**
@@ -61,17 +70,17 @@ export async function planRollback(version: number, options: RollbackOptions): P
  */
 export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('plan', plan, PLAN);
-  return await withContacts(options, (contacts) => carryOut(contacts, plan, options.module));
+  return await withContacts(options, (contacts) => carryOut(contacts, plan, options));
 }
 
 export async function planFor(
   contacts: Contacts,
   version: number,
-  module?: URL,
+  source: OldSource = {},
 ): Promise<{ readonly plan: RollbackReport; readonly isDone: boolean }> {
   const now = await askLeader(contacts);
   if (now.last?.to === version) return { plan: now.last, isDone: true };
-  const code = await oldCode(now, version, module);
+  const code = await oldCode(now, version, source);
   const { KEPT_QUERY, keptIn } = await typed();
   const { address } = await findLeader(contacts);
   const { after, refusal } = await previewAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
@@ -80,11 +89,15 @@ export async function planFor(
   throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
 }
 
-export async function carryOut(contacts: Contacts, plan: RollbackReport, module?: URL): Promise<RollbackReport> {
+export async function carryOut(
+  contacts: Contacts,
+  plan: RollbackReport,
+  source: OldSource = {},
+): Promise<RollbackReport> {
   const now = await askLeader(contacts);
   if (now.last?.to === plan.to) return now.last;
   const consent = (await typed()).encodeConsent(plan);
-  await swapCodeIf(contacts, await oldCode(now, plan.to, module), consent).catch(explainMissing);
+  await swapCodeIf(contacts, await oldCode(now, plan.to, source), consent).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
   const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;
@@ -117,14 +130,23 @@ async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
     .then(keptIn, (error) => Promise.reject(readFailure(error)));
 }
 
-async function oldCode({ version, kept }: RollbackAnswer<unknown>, to: number, module?: URL): Promise<MachineCode> {
+async function oldCode(
+  { version, kept }: RollbackAnswer<unknown>,
+  to: number,
+  { module, settings }: OldSource,
+): Promise<OfferedCode> {
+  if (module === undefined && settings !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'the settings of a rollback need its module; or roll back first, and then deploy them',
+    );
   const state = kept.find((one) => one.version === to);
   if (state === undefined) {
     const others = kept.map((one) => one.version).join(' or ');
     const remedy = others === '' ? 'go forward with a migration, or restore from an archive' : `go back to ${others}`;
     throw refused(`the state has version ${version}, and an earlier one of version ${to} is not kept; ${remedy}`);
   }
-  if (module !== undefined) return (await CodeLibrary.open({ module })).own;
+  if (module !== undefined) return (await CodeLibrary.open({ module, settings })).offered;
   if (state.code === null) throw refused(`the code of version ${to} is not known; name its module`);
   return state.code;
 }

@@ -11,7 +11,6 @@ import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.t
 import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
-  logs: { load: async () => (await import('./apps/logs/server/server.ts')).logsService },
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
   rollback: { load: async () => (await import('./apps/typed/rollback/service.ts')).rollbackService },
   timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
@@ -26,6 +25,11 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
    * @defaultValue none, unless the log names one
    */
   readonly archive?: ArchiveOptions | undefined;
+  /**
+   * For tests: when named logs flush their records from memory to packs.
+   * @internal
+   */
+  readonly packing?: { readonly packBytes?: number; readonly packMillis?: number } | undefined;
 }
 
 const checkArchive = optionsCheck<ArchiveOptions>({
@@ -37,10 +41,10 @@ const checkArchive = optionsCheck<ArchiveOptions>({
 });
 /** @internal */
 export const ARCHIVE = nested(checkArchive);
-const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE });
+const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, packing: OBJECT });
 
 /** What this package may give to a worker, which is more than a program can. */
-export type LaunchOptions = WorkerSettings & Pick<WorkerNodeOptions, 'archive'>;
+export type LaunchOptions = WorkerSettings & Pick<WorkerNodeOptions, 'archive' | 'packing'>;
 
 /** @internal For a worker that starts only once its peers answer: rejects now with the BAD_OPTION that would come then. */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
@@ -57,7 +61,8 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
 /** Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster. */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
-  const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
+  const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.packing) };
+  const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
   return await WorkerNode.launch(services, options, overrides);
 }
 

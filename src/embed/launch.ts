@@ -1,4 +1,5 @@
 /** What `startNode` does. */
+import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
@@ -10,9 +11,14 @@ import type { NodeOptions } from './start-node.ts';
 
 export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
   checkArgument('options', options, OBJECT);
-  const { machine, logger, ...settings } = options;
+  const { machine, settings: machineSettings, logger, ...settings } = options;
   if (logger !== undefined) checkArgument('logger', logger, LOGGER);
-  const source = machine === undefined ? null : await sourceOf(machine, settings.secret);
+  if (machineSettings !== undefined && machine === undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'settings: they belong to a state machine; give `machine` too, or leave them out',
+    );
+  const source = machine === undefined ? null : await sourceOf(machine, settings.secret, machineSettings);
   checkServerRuntime();
   const log = detached(logger ?? stderrLogger(settings.address));
   const thread = new NodeThread(settings, source, log);

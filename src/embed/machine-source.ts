@@ -1,6 +1,7 @@
 /** Turns what an application names as its state machine into plain data, from which another thread can load it. */
 import { NAMED_LOGS } from '../apps/logs/module.ts';
 import { ScriptoriumError } from '../base/errors.ts';
+import { encodeSettings } from '../base/machine-settings.ts';
 import type { Bundle } from '../node/machine/code.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
 
@@ -8,15 +9,27 @@ import type { MachineOptions } from '../node/machine/host.ts';
 export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
 
 /** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
-export async function sourceOf(machine: unknown, secret?: unknown): Promise<MachineSource> {
+export async function sourceOf(machine: unknown, secret?: unknown, settings?: unknown): Promise<MachineSource> {
   const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
   const options = (hasOptions ? machine : { module: machine }) as MachineOptions;
+  if (options.settings !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'machine.settings: give them beside it, as in startNode({ machine, settings })',
+    );
+  if (options.version !== undefined && encodeSettings(settings) !== undefined)
+    throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
   // The copy of it in an application's bundle does not know where its module is.
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;
-  const { releaseOf } = await import('../apps/typed/release/release.ts');
-  const release = await releaseOf(options.module);
+  const { releaseWithSettings } = await import('../apps/typed/release/with-settings.ts');
+  const release = await releaseWithSettings(options.module, settings);
+  if (spellingsOf(secret).some((text) => release.bundle.settings?.includes(text)))
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'settings: they have the secret, and would be stored on the scribes and in archives; leave it out',
+    );
   if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text)))
     return { ...release, ...options, module: release.module };
   const why = 'its code has the secret, and would be stored on the scribes and in archives';

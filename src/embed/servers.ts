@@ -1,7 +1,17 @@
 /** Checks the settings of a node, and starts its scribe and its worker in this thread. */
 import { resolve } from 'node:path';
 import type { Logger } from '../base/log.ts';
-import { ANYTHING, BOOLEAN, checkArgument, oneOf, optionsCheck, type Rule, rule, TEXT } from '../base/options.ts';
+import {
+  ANYTHING,
+  BOOLEAN,
+  checkArgument,
+  OBJECT,
+  oneOf,
+  optionsCheck,
+  type Rule,
+  rule,
+  TEXT,
+} from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
 import { workerTiming } from '../core/timing.ts';
 import { ADDRESS, CLUSTER_ID } from '../net/rpc/option-rules.ts';
@@ -39,6 +49,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   archive: ARCHIVE,
   startEmptyBeside: arrayOf('an array of cluster ids', CLUSTER_ID),
   allowBuffered: BOOLEAN,
+  packing: OBJECT,
   zone: WORKER_RULES.zone,
   leaderZone: WORKER_RULES.leaderZone,
   electionTimeoutMillis: WORKER_RULES.electionTimeoutMillis,

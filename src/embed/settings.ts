@@ -68,4 +68,9 @@ export interface NodeSettings
    * @defaultValue false
    */
   readonly allowBuffered?: boolean | undefined;
+  /**
+   * For tests: when named logs flush their records from memory to packs.
+   * @internal
+   */
+  readonly packing?: { readonly packBytes?: number; readonly packMillis?: number } | undefined;
 }

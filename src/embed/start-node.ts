@@ -1,5 +1,6 @@
 /** Loads what a node needs only when one is started. */
 import type { MachineType } from '../apps/typed/client/machine-client.ts';
+import type { SettingsOf, SettingsOption } from '../apps/typed/format/definition.ts';
 import type { Logger } from '../base/log.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
 import { installedFile } from './installed.ts';
@@ -13,7 +14,14 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
    * `module` may be either of those.
    * @defaultValue none, for a node that is only a scribe
    */
-  readonly machine?: Of | URL | (Omit<MachineOptions, 'module'> & { readonly module: Of | URL });
+  readonly machine?: Of | URL | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | URL });
+  /**
+   * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16 KiB.
+   * They are stored in the log with the code, so they must hold no secret. Once all running nodes were started with other
+   * settings, those are deployed like new code. `startNode` rejects with BAD_OPTION if the machine's schema refuses them.
+   * @defaultValue `{}`
+   */
+  readonly settings?: SettingsOf<Of> | undefined;
   /**
    * Is called in the application's thread. The node never waits for it.
    * @defaultValue warnings and errors go to standard error
@@ -32,7 +40,7 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
  * What fails later is the node's event `error`.
  */
 export async function startNode<Of extends MachineType = MachineType>(
-  options: NodeOptions<Of>,
+  options: NodeOptions<Of> & SettingsOption<NoInfer<Of>>,
 ): Promise<EmbeddedNode<Of>> {
   // No bundler follows this import, so a node always runs from the installed files, which its threads need.
   const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);

@@ -3,6 +3,7 @@
  * serve only the status and blobs (blob-protocol.ts); workers serve everything except blobs.
  */
 
+import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
 import { MAX_BODY_BYTES, MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
 import { MAX_SECTION_BYTES } from './batch/batch.ts';
@@ -162,6 +163,8 @@ const CALLS = {
      * new code throws at it on the last state; it takes the place of the runtime's `trialQuery`.
      */
     query: trailing(bytes(u32), undefined),
+    /** The settings that the hash of `code` covers, as JSON. They need a `query` before them; an empty one then means none. */
+    settings: trailing(bytes(u16, MAX_SETTINGS_BYTES), undefined),
   }),
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({

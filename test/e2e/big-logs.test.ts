@@ -39,7 +39,7 @@ const IN_PROPORTION = {
   initFlags: ['--segment-mebibytes', '16'],
   workerFlags: [
     ...['--snapshot-log-mib', '16', '--retain-log-mib', '0', '--retain-log-hours', '0'],
-    ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
+    ...['--packing', JSON.stringify({ packBytes: 2 * MIB, packMillis: 2000 })],
   ],
 };
 

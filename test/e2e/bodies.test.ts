@@ -31,7 +31,7 @@ const ONE_SCRIBE: ClusterOptions = {
   machine: 'scriptorium/logs',
   initFlags: SMALL_SEGMENTS,
   scribeFlags: ['--allow-buffered'],
-  workerFlags: ['--machine-options', JSON.stringify({ packing: { packBytes: MIB / 4, packMillis: 500 } })],
+  workerFlags: ['--packing', JSON.stringify({ packBytes: MIB / 4, packMillis: 500 })],
 };
 
 const connect = ({ workers }: Cluster) => Client.connect({ workers: workers.map(({ address }) => address) });

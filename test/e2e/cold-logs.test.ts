@@ -32,7 +32,7 @@ const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
 const IN_PROPORTION = [
   ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
-  ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 5000 } })],
+  ...['--packing', JSON.stringify({ packBytes: 2 * MIB, packMillis: 5000 })],
 ];
 const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
 

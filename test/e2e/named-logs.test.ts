@@ -140,7 +140,7 @@ test('a link that is full of waiting reads still takes appends', () =>
   }));
 
 test("with a client's certificate, packs are read from the scribes with a ticket, and in no other way", (context) => {
-  const workerFlags = ['--machine-options', JSON.stringify({ packing: { packMillis: 200 } })];
+  const workerFlags = ['--packing', JSON.stringify({ packMillis: 200 })];
   return Cluster.with(
     { scribes: 1, workers: 1, tls: true, machine: 'scriptorium/logs', workerFlags },
     async (cluster) => {

@@ -10,25 +10,25 @@ import type { LogService } from '../../node/client/log-service.ts';
 import type { ServiceFactory } from '../../node/worker/service.ts';
 import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
-import type { Machine } from '../typed/format/definition.ts';
-import { releaseOf } from '../typed/release/release.ts';
+import type { Machine, SettingsOf } from '../typed/format/definition.ts';
+import { releaseWithSettings } from '../typed/release/with-settings.ts';
 import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
 import { Servers } from './servers.ts';
 
 /** Options of `testCluster`. */
-export interface TestClusterOptions {
+export interface TestClusterOptions<Of extends Machine = Machine> {
   /**
    * Let logged time also pass by itself. Without this it stands still, so no timer fires because a test was slow.
    * @defaultValue false
    */
   readonly realTime?: boolean;
   /**
-   * The argument of the state machine's factory.
-   * @defaultValue undefined
+   * The settings of the state machine, as for `startNode`.
+   * @defaultValue `{}`
    */
-  readonly machineOptions?: unknown;
+  readonly settings?: SettingsOf<Of>;
   /**
    * Your own services by their names, as for `startWorker`.
    * @defaultValue none
@@ -80,12 +80,17 @@ export interface TestCluster<Of extends Machine = Machine> {
    */
   restart(): Promise<void>;
   /**
-   * Restarts one worker after the other with new code, and resolves when that serves, with a client of its type.
+   * Restarts one worker after the other with new code or new settings, and resolves when they serve, with a client of their type.
+   * Without `settings`, those that are in force stay.
    * @example const seats = await cluster.deploy(version2);
+   * @example await cluster.deploy(shop, { settings: { priceCents: 700 } });
    * @throws CHANGE_REFUSED if it does not take over the state, as when a migration throws. The old code then serves on.
    * Also BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if the module cannot be loaded; NO_LEADER after a minute.
    */
-  deploy<Next extends Machine = Of>(next: Next | URL): Promise<MachineClient<Next>>;
+  deploy<Next extends Machine = Of>(
+    next: Next | URL,
+    options?: Pick<TestClusterOptions<NoInfer<Next>>, 'settings'>,
+  ): Promise<MachineClient<Next>>;
   /**
    * Ends the client and all servers, and removes their directory. It may be called again.
    * @example after(() => cluster.close());
@@ -97,10 +102,11 @@ export interface TestCluster<Of extends Machine = Machine> {
 
 const checkOptions = optionsCheck<TestClusterOptions>({
   realTime: rules.BOOLEAN,
-  machineOptions: rules.ANYTHING,
+  settings: rules.ANYTHING,
   services: rules.ANYTHING, // the workers check them
   logger: rules.LOGGER,
 });
+const checkDeployOptions = optionsCheck<Pick<TestClusterOptions, 'settings'>>({ settings: rules.ANYTHING });
 /** The last time that a `Date` can hold. */
 const LAST_MILLIS = 8.64e15;
 
@@ -116,15 +122,15 @@ const LAST_MILLIS = 8.64e15;
  */
 export async function testCluster<Of extends Machine = Machine>(
   machine: Of | URL,
-  options: TestClusterOptions = {},
+  options: TestClusterOptions<NoInfer<Of>> = {},
 ): Promise<TestCluster<Of>> {
   checkOptions(options);
-  const { realTime = false, machineOptions, services, logger = silentLogger } = options;
+  const { realTime = false, services, logger = silentLogger } = options;
+  let settings: object | undefined = options.settings;
   const clock = new MovableClock(realTime);
-  const servers = await Servers.start(await releaseOf(machine), {
+  const servers = await Servers.start(await releaseWithSettings(machine, settings), {
     clock: clock.source,
     logger,
-    machineOptions,
     services,
   });
   const service = await Client.connect({ workers: servers.addresses });
@@ -160,9 +166,12 @@ export async function testCluster<Of extends Machine = Machine>(
     },
     killLeader: () => faults.run(() => servers.killLeader()),
     restart: () => faults.run(() => servers.restart()),
-    deploy: <Next extends Machine>(next: Next | URL) =>
+    deploy: <Next extends Machine>(next: Next | URL, given: { readonly settings?: object } = {}) =>
       faults.run(async () => {
-        await servers.deploy(await releaseOf(next));
+        checkDeployOptions(given);
+        const nextSettings = given.settings ?? settings;
+        await servers.deploy(await releaseWithSettings(next, nextSettings));
+        settings = nextSettings;
         return machineClient<Next>(service);
       }),
     close,

@@ -17,8 +17,6 @@ const TIMEOUT_MILLIS = 60_000;
 export interface ServersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The argument of the state machine's factory. */
-  readonly machineOptions: unknown;
   readonly services: WorkerNodeOptions['services'];
 }
 
@@ -130,9 +128,9 @@ export class Servers {
   }
 
   async #startWorker(id: string): Promise<void> {
-    const { clock, logger, machineOptions, services } = this.#options;
+    const { clock, logger, services } = this.#options;
     const { module, bundle } = this.#release;
-    const machine = { module, name: this.#machineName, options: machineOptions };
+    const machine = { module, name: this.#machineName };
     // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
     const overrides = { clock, bundle, execArgv: [] };
     this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));

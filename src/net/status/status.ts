@@ -206,8 +206,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly code: string;
   /** The same of the code that this worker was started with. */
   readonly startedCode: string;
-  /** Present if its state machine is made with options, which the hash does not cover. */
-  readonly hasMachineOptions?: true;
+  /** The settings that the running code has, as they were given. The hash `code` covers them. Absent if there are none. */
+  readonly machineSettings?: Readonly<Record<string, unknown>>;
   /** The major version of Node.js that has answered the last applied commands. Absent if the log does not say. */
   readonly answeringNodeMajor?: number;
   /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */

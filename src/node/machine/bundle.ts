@@ -18,6 +18,7 @@ import {
   type NativePackage,
   NOWHERE,
   runtimeOf,
+  withSettings,
 } from './code.ts';
 import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
@@ -115,9 +116,11 @@ export async function portableModule(path: string): Promise<string> {
 }
 
 /** The hash of the code of workers that were given `portableModule` as a file `.mjs`; null if there can be none. */
-export async function portableHash(path: string): Promise<string | null> {
+export async function portableHash(path: string, settings?: string): Promise<string | null> {
   const text = await portableModule(path).catch(() => null);
-  return text && (await build(path, async () => ({ entry: realpathSync(path), text }))).bundle.hash;
+  return (
+    text && withSettings((await build(path, async () => ({ entry: realpathSync(path), text }))).bundle, settings).hash
+  );
 }
 
 const SETTINGS = {

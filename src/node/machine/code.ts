@@ -12,7 +12,7 @@ export const NOWHERE = '/bundled-state-machine';
 
 /** A module with all that it imports. */
 export interface Bundle {
-  /** Of `text`, which also names the versions of `packages`. */
+  /** Of `settings` and `text`, which also names the versions of `packages`. */
   readonly hash: string;
   /** One ECMAScript module. */
   readonly text: string;
@@ -20,6 +20,13 @@ export interface Bundle {
   readonly map: string;
   /** What it imports and does not contain. */
   readonly packages: readonly NativePackage[];
+  /** The settings that it runs with, as JSON with sorted keys. Absent if there are none. */
+  readonly settings?: string;
+}
+
+/** Code that an operator asks for. No worker may have it with these settings yet, so they travel with its hash. */
+export interface OfferedCode extends MachineCode {
+  readonly settings?: string | undefined;
 }
 
 /** A package that cannot be bundled. Each worker needs it installed in this version. */
@@ -98,6 +105,20 @@ export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promis
 }
 
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, HEX_DIGITS);
+
+/**
+ * The same code with these settings, from `encodeSettings`, in place of those that it had. Other settings make another hash, so
+ * everything that stores, compares, deploys or replays code does the same for its settings.
+ */
+export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
+  if (settings === undefined) return { ...code, hash: hashOf(code.text) };
+  // JSON has no zero byte, and no module begins with an object and a zero byte, so no two bundles share what is hashed.
+  return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
+}
+
+/** The settings that a program runs with, as `encodeSettings` has written them. */
+export const settingsTextOf = (program: Program): string | undefined =>
+  'text' in program ? program.settings : undefined;
 
 /** A state machine of this package has a declared version in place of a hash. */
 export const hashOfVersion = (version: number): string => String(version).padStart(HEX_DIGITS, '0');

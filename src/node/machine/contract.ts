@@ -83,5 +83,8 @@ export interface StateMachine {
   skipped?(context: EntryContext): void;
 }
 
-/** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */
-export type StateMachineFactory = (options: unknown) => StateMachine;
+/**
+ * The default export of a state machine's module: creates it in its initial state. `settings` is the frozen object that the log
+ * records with this code, or `{}`. To refuse the settings, throw.
+ */
+export type StateMachineFactory = (settings: unknown) => StateMachine;

@@ -5,13 +5,14 @@
 
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { assert } from '../../core/assert.ts';
 import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type Swap } from '../../core/types.ts';
 import { decodeResults } from '../../wire/results.ts';
 import { decodeThrown } from '../../wire/thrown-error.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
 import { asStateDigest, type Checkpoint } from './checkpoint.ts';
-import { describeCode, isSameCode } from './code.ts';
+import { describeCode, isSameCode, settingsTextOf } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { type FlatTask, flattenApply, flattenRead, unflattenResults } from './flat-messages.ts';
@@ -53,10 +54,12 @@ export interface MachineOptions {
    */
   readonly name?: string;
   /**
-   * The argument of the state machine's factory. It must survive structured cloning.
-   * @defaultValue undefined
+   * Values that the state machine reads, such as a price: a plain object of JSON values, at most 16 KiB. They are stored in the
+   * log with the code, so they must hold no secret, and a worker that is started with other settings deploys them like new code.
+   * A typed machine checks them with its schema. The factory of a machine of bytes gets them as its argument.
+   * @defaultValue `{}`
    */
-  readonly options?: unknown;
+  readonly settings?: object | undefined;
   /**
    * Memory limits of the state machine's thread, as in `node:worker_threads`.
    * @defaultValue those of Node.js
@@ -117,6 +120,8 @@ export class MachineHost {
   #canSnapshot = false;
   /** Those that the loaded state machine names. */
   requiredServices: readonly string[] = [];
+  /** Those that the loaded state machine runs with, as they were given. */
+  settings: MachineSettings = {};
   /** Is told after each run of entries, and when other code has taken over. */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Is told of the checkpoints that a run of entries has made, before its call resolves. */
@@ -333,15 +338,16 @@ export class MachineHost {
   /** Hands the state to a new instance of `code`, also if that runs already. Rejects with CODE_MISSING or STATE_MACHINE_FAILED. */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
-    const { options, services } = this.#options;
+    const { services } = this.#options;
     const from = { file: this.code.file, hash: this.code.hash };
-    const loading = { program, home: this.library.home.href, options, services, isFirst, from };
+    const loading = { program, home: this.library.home.href, services, isFirst, from };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
     const { refusal, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
     this.requiredServices = requiredServices;
+    this.settings = decodeSettings(settingsTextOf(program));
     this.#loaded = code;
     if (isFirst) this.#digests = []; // they are of the initial state of other code
     this.observer?.changed();
@@ -455,7 +461,7 @@ export class MachineHost {
   }
 
   async #load(): Promise<void> {
-    const { options, services, isCopy = false, isBackground = false } = this.#options;
+    const { services, isCopy = false, isBackground = false } = this.#options;
     const { own, home } = this.library;
     try {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
@@ -464,7 +470,6 @@ export class MachineHost {
         kind: 'load',
         run: this.#nextRun++,
         ...code,
-        options,
         isCopy,
         isBackground,
         ...shared,
@@ -473,6 +478,7 @@ export class MachineHost {
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
       this.requiredServices = requiredServices;
+      this.settings = decodeSettings(settingsTextOf(code.program));
       this.#code = new RunningCode(own);
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(error));

@@ -55,7 +55,6 @@ export interface LoadTask {
   readonly program: Program;
   /** URL of the module that the worker was started with. */
   readonly home: string;
-  readonly options: unknown;
   readonly services: readonly string[] | undefined;
   /** It is a second copy of the state, and serves nobody. */
   readonly isCopy: boolean;
@@ -106,7 +105,6 @@ export interface SwapTask {
   readonly index: number;
   readonly program: Program;
   readonly home: string;
-  readonly options: unknown;
   readonly services: readonly string[] | undefined;
   /** True if no command has come yet, so that the new state machine begins in its own initial state. */
   readonly isFirst: boolean;

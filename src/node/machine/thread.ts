@@ -3,8 +3,11 @@
 import { constants, getPriority, setPriority } from 'node:os';
 import { types } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
+import { isScriptoriumError } from '../../base/errors.ts';
+import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { nameThread, THREAD_NAMES } from '../../net/status/threads.ts';
 import { receiveBlocks } from './block-feed.ts';
+import { settingsTextOf } from './code.ts';
 import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
 import { type FlatTask, flattenResults, unflattenTask } from './flat-messages.ts';
@@ -234,10 +237,10 @@ const outcomeOf = (made: StateMachine | string): LoadOutcome =>
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
-async function create({ program, home, options, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
+async function create({ program, home, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
   allowLateWork();
   try {
-    const machine = checked(await loadProgram(program, home), options);
+    const machine = checked(await loadProgram(program, home), decodeSettings(settingsTextOf(program)));
     return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {
     forbidLateWork();
@@ -254,9 +257,16 @@ function whyUnserved({ requiredServices, report }: StateMachine, services: LoadT
   return `it requires the service ${missing}, which this worker lacks; start every worker with it in the option \`services\``;
 }
 
-function checked(factory: unknown, options: unknown): StateMachine | string {
+function checked(factory: unknown, settings: MachineSettings): StateMachine | string {
   if (typeof factory !== 'function') return 'it has no state machine factory as its default export';
-  const machine: StateMachine = (factory as StateMachineFactory)(options);
+  let machine: StateMachine;
+  try {
+    machine = (factory as StateMachineFactory)(settings);
+  } catch (error) {
+    // This is how a factory refuses its settings.
+    if (isScriptoriumError(error) && error.code === 'BAD_OPTION') return error.message;
+    throw error;
+  }
   if (typeof machine?.apply !== 'function' || typeof machine.read !== 'function')
     return 'what its factory makes has no apply or no read';
   if ((typeof machine.snapshot === 'function') !== (typeof machine.restore === 'function'))

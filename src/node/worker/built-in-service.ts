@@ -47,8 +47,6 @@ export interface BuiltInContext extends WorkerContext {
 
   /** A random id, which is new each time that the worker starts or rebuilds its state. Its status has it too. */
   readonly incarnation: string;
-  /** The argument of the state machine's factory. */
-  readonly machineOptions: unknown;
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /**

@@ -4,9 +4,10 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { isEncodedSettings } from '../../base/machine-settings.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Index, MachineCode } from '../../core/types.ts';
+import type { Index } from '../../core/types.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
@@ -28,6 +29,7 @@ import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
+import type { OfferedCode } from '../machine/code.ts';
 import { BodyReceiver } from './proposals/body-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
@@ -60,9 +62,9 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
-  swap(to: MachineCode, step: SwapStep, condition?: Uint8Array): Promise<void>;
+  swap(to: OfferedCode, step: SwapStep, condition?: Uint8Array): Promise<void>;
   /** See `previewCode`. */
-  preview(to: MachineCode, query: Uint8Array): Promise<SwapPreview>;
+  preview(to: OfferedCode, query: Uint8Array): Promise<SwapPreview>;
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
@@ -190,14 +192,9 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         () => answer({ kind: 'skipped', request }),
         (error: unknown) => refuse(request, error),
       );
-    } else if (message.kind === 'swap' && message.step === 'try' && message.query !== undefined) {
-      backend.preview(message.code, new Uint8Array(message.query)).then(
-        (preview) => answer({ kind: 'swapped', request, preview }),
-        (error: unknown) => refuse(request, error),
-      );
     } else if (message.kind === 'swap') {
-      backend.swap(message.code, message.step, message.query && new Uint8Array(message.query)).then(
-        () => answer({ kind: 'swapped', request }),
+      swap(backend, message).then(
+        (preview) => answer({ kind: 'swapped', request, ...(preview && { preview }) }),
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'takeSnapshot') {
@@ -254,4 +251,20 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     bodies.release();
     closing.abort();
   });
+}
+
+/** Carries out one step of an operator's change of code. Only a dry run resolves with a preview. */
+async function swap(
+  backend: ClientBackend,
+  message: Extract<ClientRequest, { kind: 'swap' }>,
+): Promise<SwapPreview | undefined> {
+  const settings = message.settings && Buffer.from(message.settings).toString();
+  if (settings !== undefined && !isEncodedSettings(settings))
+    throw new ScriptoriumError('BAD_OPTION', 'the settings of a swap must be a JSON object with sorted keys');
+  const isPlaceholder = settings !== undefined && message.query?.length === 0;
+  const query = message.query === undefined || isPlaceholder ? undefined : new Uint8Array(message.query);
+  const code = { ...message.code, settings };
+  if (message.step === 'try' && query !== undefined) return await backend.preview(code, query);
+  await backend.swap(code, message.step, query);
+  return undefined;
 }

@@ -4,7 +4,6 @@ import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import {
-  ANYTHING,
   BOOLEAN,
   checkArgument,
   FUNCTION,
@@ -166,7 +165,7 @@ const checkMachine = optionsCheck<MachineOptions>({
     rule("a URL, such as new URL('./machine.js', import.meta.url)", (value) => TEXT.accepts((value as URL)?.href)),
   ),
   name: TEXT,
-  options: ANYTHING,
+  settings: OBJECT,
   resourceLimits: OBJECT,
   runDeadlineMillis: NUMBER,
   version: integer(1, 99_999_999),

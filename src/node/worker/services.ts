@@ -343,7 +343,6 @@ export class Services {
       logger: options.log,
       alarms: options.alarms.until(signal),
       signal,
-      machineOptions: 'options' in options.machine ? options.machine.options : undefined,
       client: options.service,
       isLeader: () => driver.core.role === 'leader',
       leaderIncarnation: () => driver.clusterView.leader?.incarnation ?? null,

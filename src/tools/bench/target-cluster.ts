@@ -17,7 +17,7 @@ import { archiveFigures } from '../../ops/archive/service/status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { launchWorker } from '../../start-worker.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
+import { type LocalCluster, settingsFlags, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { type HostNames, observe } from './host-observer.ts';
@@ -38,6 +38,7 @@ export interface OwnClusterOptions {
   readonly mode: Mode;
   /** Module of the state machine. Default: the key-value store. */
   readonly machine?: URL | undefined;
+  readonly settingsOfMachine?: object | undefined;
   /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
   readonly parentDirectory: string;
   readonly scribes: number;
@@ -84,7 +85,17 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   };
   try {
     const machine = options.machine && fileURLToPath(options.machine);
-    const cluster = await startLocalCluster({ directory, basePort, scribes, workers, allowBuffered, flags, machine });
+    const workerFlags = settingsFlags(options.settingsOfMachine);
+    const cluster = await startLocalCluster({
+      directory,
+      basePort,
+      scribes,
+      workers,
+      allowBuffered,
+      flags,
+      workerFlags,
+      machine,
+    });
     closers.push(() => cluster.stop());
     const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
     const node = mode === 'embedded' ? await startWorkerHere(cluster, options) : null;
@@ -104,7 +115,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
 
 const startWorkerHere = (
   cluster: LocalCluster,
-  { basePort, transport, snapshotLogBytes, machine }: OwnClusterOptions,
+  { basePort, transport, snapshotLogBytes, machine, settingsOfMachine }: OwnClusterOptions,
 ): Promise<WorkerNode> =>
   launchWorker({
     workerId: 'bench',
@@ -112,7 +123,7 @@ const startWorkerHere = (
     scribes: cluster.scribes.map(({ address }) => address),
     host: HOST,
     port: basePort + WORKER_PORT,
-    machine: machine === undefined ? KEY_VALUE_STORE : { module: machine },
+    machine: machine === undefined ? KEY_VALUE_STORE : { module: machine, settings: settingsOfMachine },
     ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
     transport,
   });

@@ -273,3 +273,7 @@ async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> 
   await makeCluster(directory, cluster, { allowBuffered });
   return cluster;
 }
+
+/** The flags that hand the settings of its state machine to a worker's process. */
+export const settingsFlags = (settings: object | undefined): string[] =>
+  settings === undefined ? [] : ['--machine-settings', JSON.stringify(settings)];

@@ -15,7 +15,7 @@ import { mustRun } from './command.ts';
 import { until } from './until.ts';
 
 interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk' | 'logDirectory'> {
-  readonly machineOptions: unknown;
+  readonly machineSettings: object | undefined;
   readonly settings: NodeSettings;
 }
 
@@ -25,7 +25,7 @@ const JOIN_MILLIS = 600_000;
 const program = join(import.meta.dirname, 'node-main.js');
 
 export class NodeCluster extends Cluster {
-  declare readonly options: Cluster['options'] & Pick<NodeClusterOptions, 'machineOptions' | 'settings'>;
+  declare readonly options: Cluster['options'] & Pick<NodeClusterOptions, 'machineSettings' | 'settings'>;
   readonly #secretFile = join(this.machineDirectory, 'secret');
   readonly #peers = this.scribes.map(({ address }) => address);
   readonly #starting = new Map<string, Promise<void>>();
@@ -88,7 +88,7 @@ export class NodeCluster extends Cluster {
   #start(id: string): Promise<void> {
     const { address, behind: listen, directory } = this.scribes.find((it) => it.id === id)!;
     const http = splitAddress(this.workers.find((it) => it.id === id)!.http).port;
-    const machine = { module: pathToFileURL(this.options.machine!), options: this.options.machineOptions };
+    const machine = { module: pathToFileURL(this.options.machine!), settings: this.options.machineSettings };
     const own = { directory, address, listen, peers: this.#peers, secretFile: this.#secretFile, machine, http };
     return this.launch(id, [JSON.stringify({ ...this.options.settings, ...own })]);
   }

@@ -17,7 +17,8 @@ process.once('disconnect', () => process.exit(1));
 const node = await startNode({
   ...settings,
   secret: readFileSync(secretFile),
-  machine: { ...machine, module: new URL(machine.module) },
+  machine: new URL(machine.module),
+  settings: machine.settings,
   logger: { debug() {}, info: line('info'), warn: line('warn'), error: line('error') },
 });
 process.once('SIGTERM', () => node.stop().then(() => process.exit(0)));

@@ -1,7 +1,7 @@
 /** A user's state machine, and the calls that load it. They must never reach a running cluster unless the user allows it. */
 import { pathToFileURL } from 'node:url';
 import { loadSequences, Trials } from '../../apps/testing/check/trials.ts';
-import { releaseOf } from '../../apps/typed/release/release.ts';
+import { releaseWithSettings } from '../../apps/typed/release/with-settings.ts';
 import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { bundleModule, portableHash } from '../../node/machine/bundle.ts';
@@ -10,6 +10,7 @@ import type { Run } from './thread.ts';
 
 export interface MachineSettings {
   readonly machine: string;
+  readonly settings?: object | undefined;
   readonly calls?: string | undefined;
   readonly allowRandomCommands?: boolean;
   readonly seed?: number | undefined;
@@ -21,17 +22,17 @@ export type UserMachine = Awaited<ReturnType<typeof loadMachine>>;
 const DRAWN_INPUTS = 4096;
 
 /** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a module cannot be loaded. */
-export async function loadMachine({ machine, calls, allowRandomCommands, seed = 1 }: MachineSettings) {
+export async function loadMachine({ machine, settings, calls, allowRandomCommands, seed = 1 }: MachineSettings) {
   const { commandInputs } = await loadSequences('--machine');
-  const { module, bundle } = await releaseOf(pathToFileURL(machine));
+  const { module, bundle } = await releaseWithSettings(pathToFileURL(machine), settings);
   const callsText = calls === undefined ? '' : (await bundleModule(pathToFileURL(calls))).text;
   const given = await importCalls(callsText);
-  const setup = { bundle, commonJs: null, home: module.href, machineOptions: undefined, callsText };
+  const setup = { bundle, commonJs: null, home: module.href, callsText };
   const copy = () =>
     new Trials<Parameters<Run>[0], Awaited<ReturnType<Run>>>(setup, new URL('./thread.js', import.meta.url));
   await using first = copy();
   // A fleet runs a bundle of the bundle.
-  const hashes = [bundle.hash, allowRandomCommands && (await portableHash(machine))];
+  const hashes = [bundle.hash, allowRandomCommands && (await portableHash(machine, bundle.settings))];
   const { typed, canSnapshot } = await first.description;
   const commands = commandInputs(typed, given.commands, DRAWN_INPUTS, seed);
   if (commands.length === 0) refuse('--machine: no command is known; give --calls, a module that exports `commands`');
@@ -40,6 +41,7 @@ export async function loadMachine({ machine, calls, allowRandomCommands, seed = 
   );
   return {
     module,
+    settings,
     meanBytes: Math.ceil(mean(sizes)),
     copy,
     isTyped: typed !== null,
@@ -60,7 +62,9 @@ export async function loadMachine({ machine, calls, allowRandomCommands, seed = 
         refuse(`made-up commands would change this cluster's state for good: nothing was written; ${remedy}`);
       const how = 'deploy it there, or make a fleet with `fleet up --machine`';
       if (!hashes.includes(leader.code))
-        refuse(`the code of these workers (${leader.machine}) is not that of --machine: nothing was written; ${how}`);
+        refuse(
+          `the code of these workers (${leader.machine}) is not that of --machine with --machine-settings: nothing was written; ${how}`,
+        );
     },
   };
 }

@@ -9,6 +9,7 @@ import { encodeCalls, OUTCOME, TYPED_COMMAND, TYPED_QUERY } from '../../apps/typ
 import type { Machine } from '../../apps/typed/format/definition.ts';
 import { TypedMachine } from '../../apps/typed/runtime/machine.ts';
 import { encodeValue } from '../../apps/typed/values/index.ts';
+import { decodeSettings } from '../../base/machine-settings.ts';
 import type { StateMachine } from '../../node/machine/contract.ts';
 import { Entry } from '../../node/machine/entry.ts';
 import { describeWrong, isResult, textOf } from '../../node/machine/result-writer.ts';
@@ -39,7 +40,8 @@ function create(): StateMachine {
   const { definition } = module as Partial<Machine>;
   if (definition === undefined) return module();
   const commands = { ...definition.commands, [OWN]: { schema: null, run() {} } };
-  return new TypedMachine({ ...definition, commands, queries: { [OWN]: { schema: null, run: brokenIn } } });
+  const queries = { [OWN]: { schema: null, run: brokenIn } };
+  return new TypedMachine({ ...definition, commands, queries }, decodeSettings(workerData.bundle.settings));
 }
 
 let machine = create();

@@ -9,6 +9,7 @@ import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { applicationClient } from '../cluster/application-client.ts';
 import { Cluster } from '../cluster/cluster.ts';
+import { settingsFlags } from '../cluster/local-cluster.ts';
 import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
@@ -51,7 +52,7 @@ const WITH_ARCHIVE = {
 };
 
 /** What the cluster has in common with a restore of it. */
-function serverOptions({ directory, program, hasLogs = false }: OwnClusterOptions, { nodeFlags }: Clocks) {
+function serverOptions({ directory, program, hasLogs = false, machine }: OwnClusterOptions, { nodeFlags }: Clocks) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   return {
@@ -59,7 +60,7 @@ function serverOptions({ directory, program, hasLogs = false }: OwnClusterOption
     scribeFlags: ['--allow-buffered'],
     nodeFlags,
     hasLogs,
-    workerFlags: hasLogs ? ['--machine-options', JSON.stringify({ packing: SMALL_PACKS })] : [],
+    workerFlags: [...(hasLogs ? ['--packing', JSON.stringify(SMALL_PACKS)] : []), ...settingsFlags(machine?.settings)],
     logDirectory,
     ...(program === undefined ? {} : { program }),
   };
@@ -81,8 +82,8 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   };
   if (options.isEmbedded === true) {
     const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
-    const machineOptions = hasLogs ? { packing: SMALL_PACKS } : undefined;
-    return await NodeCluster.startNodes({ ...common, machineOptions, settings: { allowBuffered: true, ...archived } });
+    const settings = { allowBuffered: true, ...archived, ...(hasLogs && { packing: SMALL_PACKS }) };
+    return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
   }
   return await Cluster.start({
     ...servers,

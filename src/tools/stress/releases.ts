@@ -14,13 +14,13 @@ const moduleText = (version: number): string => `import createStore from './base
 import { release } from './release.mjs';
 export const version = ${version};
 export { release };
-export default function create() {
-  const store = createStore();
+export default function create(settings) {
+  const store = createStore(settings);
   const [snapshot, restore] = [store.snapshot.bind(store), store.restore.bind(store)];
   return Object.assign(store, {
     *snapshot() {
       yield Buffer.from('${SNAPSHOT_MARK.toString('hex')}', 'hex');
-      yield* release.isLossy ? createStore().snapshot() : snapshot();
+      yield* release.isLossy ? createStore(settings).snapshot() : snapshot();
     },
     restore(pieces) {
       const rest = pieces[Symbol.iterator]();

@@ -17,8 +17,6 @@ export async function joinCluster(
   machine?: UserMachine | null,
 ): Promise<Target> {
   const { address, status } = await findLeader(contacts);
-  if (machine?.isTyped === false && status.hasMachineOptions)
-    refuse('a replay would lack the --machine-options of these workers: nothing was written; put them into the module');
   if (machine) machine.checkRunsOn(status);
   else if (status.machine !== KEY_VALUE_STORE.name)
     refuse(

@@ -52,13 +52,13 @@ test('an advance tells of a timer that throws, and runs a chain of timers withou
 
 test('a state machine of bytes sees the clock and gets no other command; nothing is left', async (context) => {
   const directory = writeTree({
-    'echo.ts': `export default (step: number) => { let count: number = 0;
+    'echo.ts': `export default ({ step }: { step: number }) => { let count: number = 0;
       return { apply: (_, entry) => Buffer.from((count += step) + ' ' + entry.timestampMillis), read: (query) => query }; };`,
   });
   const before = tmpdir();
   context.after(() => Object.assign(process.env, { TMPDIR: before }));
   Object.assign(process.env, { TMPDIR: directory });
-  const cluster = await testCluster(pathToFileURL(join(directory, 'echo.ts')), { machineOptions: 10 });
+  const cluster = await testCluster(pathToFileURL(join(directory, 'echo.ts')), { settings: { step: 10 } });
   context.after(cluster.close);
   await cluster.clock.advance(YEAR_MILLIS);
   const { result } = await cluster.service.propose(new Uint8Array(0));

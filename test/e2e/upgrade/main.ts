@@ -107,11 +107,11 @@ const HOLDING_BACK = [
   ['configuration.js', /return readWithArchive\(reader\);/, ';'],
 ] as const;
 
-const SMALL_PACKS = JSON.stringify({ packing: { packBytes: 64 * 1024, packMillis: 1000 } });
+const SMALL_PACKS = JSON.stringify({ packBytes: 64 * 1024, packMillis: 1000 });
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
   kv: { options: {}, workload: counter },
   logs: {
-    options: { machine: 'scriptorium/logs', workerFlags: ['--machine-options', SMALL_PACKS] },
+    options: { machine: 'scriptorium/logs', workerFlags: ['--packing', SMALL_PACKS] },
     workload: namedLogs,
   },
 };

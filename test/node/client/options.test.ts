@@ -75,7 +75,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
       workerOptions,
       [{ machine: { module: './m.js' } }, /^machine\.module: '\.\/m\.js' is not allowed; give a URL, such as /],
       [{ machine: './m.js' }, /^machine: .*give an object such as \{ module: /],
-      [{ machine: { ...NAMED_LOGS, option: 1 } }, /^machine\.option: unknown option \(nearest: options\)/],
+      [{ machine: { ...NAMED_LOGS, setting: 1 } }, /^machine\.setting: unknown option \(nearest: settings\)/],
       [{ machine: undefined }, /^machine: it is missing/],
       [{ log: console }, /^log: unknown option.*logger/],
       [{ logger: {} }, /^logger: /],

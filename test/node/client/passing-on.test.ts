@@ -11,7 +11,7 @@ const TIMEOUT = { deadlineMillis: 600_000 };
 
 test('N13: a call that was to be passed on to a leader that is gone goes to the next one', async (context) => {
   const rig = await startRig(context);
-  const machine = { module: RECORDER, options: '#' };
+  const machine = { module: RECORDER, settings: { prefix: '#' } };
   const first = await rig.startWorker('first', { machine });
   await first.propose(Buffer.from('one'), TIMEOUT);
   const second = await rig.startWorker('second', { machine });

@@ -15,7 +15,7 @@ import { ScriptedWorker } from './scripted-worker.ts';
 
 const HOST = '127.0.0.1';
 const LONG = { deadlineMillis: 120_000 };
-const machine = { module: new URL('../machine/machines/recorder.js', import.meta.url), options: '#' };
+const machine = { module: new URL('../machine/machines/recorder.js', import.meta.url), settings: { prefix: '#' } };
 
 /** An address that leads to each of the others in turn. */
 async function balance(context: TestContext, ...addresses: readonly string[]): Promise<string> {

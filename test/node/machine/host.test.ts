@@ -14,7 +14,7 @@ import { batch, read, startHost } from './hosts.ts';
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
 
 async function start(options: Partial<MachineHostOptions> = {}, crashes?: CrashHistory): Promise<MachineHost> {
-  return await startHost({ module: RECORDER, options: '#', ...options }, crashes);
+  return await startHost({ module: RECORDER, settings: { prefix: '#' }, ...options }, crashes);
 }
 
 const noop = (firstIndex: number): MachineBatch => ({
@@ -249,8 +249,8 @@ test('M11 a run of queries ends when its answers have become large, with one ans
   assert.equal((await host.read([largest])).length, 1);
 });
 
-test('M11 options that cannot be cloned, a missing module and a module without a factory are refused', async () => {
-  await assert.rejects(MachineHost.start({ module: RECORDER, options: () => 1 }), failed);
+test('M11 settings that are no plain data, a missing module and a module without a factory are refused', async () => {
+  await assert.rejects(MachineHost.start({ module: RECORDER, settings: { make: () => 1 } }), { code: 'BAD_OPTION' });
   await assert.rejects(MachineHost.start({ module: new URL('./machines/absent.js', import.meta.url) }), failed);
   await assert.rejects(
     MachineHost.start({ module: new URL('../../../src/base/errors.js', import.meta.url) }),

@@ -31,7 +31,7 @@ const ask = (applier: Applier, index: number, query: string, until: number): Pro
   new Promise((resolve, reject) => applier.query(index, Buffer.from(query), until, { resolve, reject }));
 
 async function start() {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const clock = new ManualClock();
   let settle: (index: number) => void = () => undefined;
   let fail: (error: unknown) => void = () => undefined;
@@ -105,7 +105,7 @@ for (const isSkipped of [false, true]) {
 }
 
 test('R33: nothing after a poison entry is applied, also when it is skipped, until the state machine starts again', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const poison = new PoisonEntries();
   poison.stopBefore(2, 'it dies');
   const failed = (error: unknown): void => assert.fail(String(error));

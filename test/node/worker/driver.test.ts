@@ -157,7 +157,7 @@ class Driven {
 }
 
 test('P09: what waits behind the batches in flight when a leader loses contact is refused in time, and not executed', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
   for (let batch = 1; batch <= SMALL_BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
@@ -172,7 +172,7 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
 });
 
 test('beyond eight batches on their way only full ones leave, up to the limit', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
   const inFlightAfter = async (count: number, command: string): Promise<number> => {
@@ -185,7 +185,7 @@ test('beyond eight batches on their way only full ones leave, up to the limit', 
 });
 
 test('R33: a worker that has stopped before a poison entry does not take over from a leader', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   for (const isStuck of [false, true]) {
     const driven = new Driven(host);
     if (isStuck) driven.poison.stopBefore(9, 'it dies');
@@ -196,7 +196,7 @@ test('R33: a worker that has stopped before a poison entry does not take over fr
 });
 
 test('the first word of a known leader is announced, and no further one', async () => {
-  const { driver, clock } = new Driven(await startHost({ module: RECORDER, options: '#' }));
+  const { driver, clock } = new Driven(await startHost({ module: RECORDER, settings: { prefix: '#' } }));
   const from = workerKey('v1');
   driver.step({
     kind: 'linkUp',
@@ -218,7 +218,7 @@ test('the first word of a known leader is announced, and no further one', async 
 });
 
 test('N05: queries that wait are bounded together, and what is beyond the bound is refused', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
   const half = Buffer.alloc(QUEUED_BYTES / 2);
@@ -232,7 +232,7 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
 });
 
 test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const { driver, members } = leadingWithout('c', host);
   const { tail } = driver.core;
   const remove = (scribeId: string): Promise<void> => members.change({ kind: 'remove', scribeId });
@@ -246,7 +246,7 @@ test('P27: a change that could not be finished without a scribe that is down is 
 });
 
 test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
-  const host = await startHost({ module: RECORDER, options: '#' });
+  const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const { driver, members } = leadingWithout('c', host);
   const added = members.change({ kind: 'add', member: memberOf('d') });
   assert.equal(driver.core.configuration.configuration.target?.scribes.length, 4);

@@ -19,7 +19,7 @@ const TIMEOUT = { deadlineMillis: 600_000 };
 
 async function start(context: TestContext, host = '127.0.0.1', more: Partial<WorkerNodeOptions> = {}) {
   const rig = await startRig(context, { host });
-  return await rig.startWorker('w1', { machine: { module: RECORDER, options: '#' }, ...more });
+  return await rig.startWorker('w1', { machine: { module: RECORDER, settings: { prefix: '#' } }, ...more });
 }
 
 test('names and addresses that are none are refused before anything starts', async () => {

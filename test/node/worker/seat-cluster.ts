@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test';
 import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
 import { startRig } from '../../harness/cluster.ts';
-import type { SeatsOptions } from '../machine/machines/seats.ts';
+import { flagsFor, type SeatsOptions } from '../machine/machines/seats.ts';
 
 const SEATS = new URL('../machine/machines/seats.js', import.meta.url);
 /** Far longer than a test may take. */
@@ -19,7 +19,11 @@ export const ask = async (worker: WorkerNode, seat: string): Promise<string> =>
 export async function seatCluster(context: TestContext) {
   const rig = await startRig(context);
   async function startWorker(options: SeatsOptions = {}, more: Partial<WorkerNodeOptions> = {}): Promise<WorkerNode> {
-    const worker = await rig.startWorker(`w${rig.workers.size + 1}`, { ...more, machine: { module: SEATS, options } });
+    const worker = await rig.startWorker(
+      `w${rig.workers.size + 1}`,
+      { ...more, machine: { module: SEATS } },
+      { execArgv: flagsFor(options) },
+    );
     await worker.ready(TIMEOUT);
     return worker;
   }

@@ -67,7 +67,7 @@ test('P39: an archive waits for the last older server, and then older servers ar
     older.ports[age === 'older' ? 'add' : 'delete'](await rig.portOf(id));
     older.ids[age === 'older' ? 'add' : 'delete'](id);
     if (id.startsWith('s')) await rig.startScribe(Number(id.slice(1)), { transport: 'ws' });
-    else await rig.startWorker(id, { transport: 'ws', machine: { module: SEATS, options: {} } });
+    else await rig.startWorker(id, { transport: 'ws', machine: { module: SEATS } });
   };
   const worker = (id: string): WorkerNode => rig.workers.get(id)!;
   await rig.format();

@@ -7,7 +7,10 @@ import { createRig, startRig } from '../../harness/cluster.ts';
 import { parseExposition } from './exposition-parser.ts';
 
 const host = '127.0.0.1';
-const machine = { module: new URL('../../node/machine/machines/recorder.js', import.meta.url), options: '#' };
+const machine = {
+  module: new URL('../../node/machine/machines/recorder.js', import.meta.url),
+  settings: { prefix: '#' },
+};
 
 test('an embedded worker has metrics and probes, and shows them to strangers only if it may', async (context) => {
   const worker = await (await createRig(context)).startWorker('w', { machine });

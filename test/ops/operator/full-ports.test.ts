@@ -7,7 +7,10 @@ import { findLeader, seeThrough } from '../../../src/ops/operator/control/member
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
-const machine = { module: new URL('../../node/machine/machines/recorder.js', import.meta.url), options: '#' };
+const machine = {
+  module: new URL('../../node/machine/machines/recorder.js', import.meta.url),
+  settings: { prefix: '#' },
+};
 
 test('N12: members can be changed while idle clients fill the port of the leader', async (context) => {
   const rig = await startRig(context, { scribes: 3 });

@@ -7,7 +7,10 @@ import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.t
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
-const machine = { module: new URL('../../node/machine/machines/recorder.js', import.meta.url), options: '#' };
+const machine = {
+  module: new URL('../../node/machine/machines/recorder.js', import.meta.url),
+  settings: { prefix: '#' },
+};
 
 test('a rolling restart waits for a scribe and for a worker that are not back', async (context) => {
   const rig = await startRig(context, { scribes: 3 });

@@ -27,7 +27,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   TcpStatus: 'packets roundTripMicros',
   TimerFigures: 'nextMillis pending',
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
-    electionTimeoutMillis engine hasMachineOptions
+    electionTimeoutMillis engine machineSettings
     heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones sessions
     settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };

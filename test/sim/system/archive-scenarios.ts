@@ -253,8 +253,8 @@ export async function archiveRetention(world: World): Promise<void> {
 /** Packs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
 export async function archivedPacks(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    const options = { packing: { packBytes: 64 * 1024, packMillis: 500 } };
-    cluster.workerOptions = { archive: ARCHIVE, machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options } };
+    const packing = { packBytes: 64 * 1024, packMillis: 500 };
+    cluster.workerOptions = { archive: ARCHIVE, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   });
   const { cluster } = scene;
   const witness = new LogWitness(cluster);

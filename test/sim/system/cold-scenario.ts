@@ -28,10 +28,11 @@ function demandArchived({ world, cluster }: Scene): void {
 
 export async function coldPacks(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
+    const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
     cluster.workerOptions = {
       archive: { ...ARCHIVE, tiering: true },
-      machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+      machine: cluster.operator.load('logs.js').NAMED_LOGS,
+      packing,
     };
   });
   const { cluster, random } = scene;
@@ -127,10 +128,11 @@ export async function unsharedFolder(world: World): Promise<void> {
   const { cluster } = await start(
     world,
     (cluster) => {
-      const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
+      const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
       cluster.workerOptions = {
         archive: { ...ARCHIVE, tiering: true },
-        machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+        machine: cluster.operator.load('logs.js').NAMED_LOGS,
+        packing,
       };
     },
     2,

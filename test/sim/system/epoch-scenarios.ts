@@ -17,7 +17,7 @@ import type { World } from './world.ts';
 
 const LONG_DEADLINE = { deadlineMillis: 60_000 };
 const DAY_MILLIS = 86_400_000;
-const PACKING = { packing: { packBytes: 128 * 1024, packMillis: 500 } };
+const PACKING = { packBytes: 128 * 1024, packMillis: 500 };
 
 /** Resolves with the head of the response, and hangs up. */
 const request = (handler: Handler, method: string, target: string, headers: ResponseHeaders = {}, body = '') =>
@@ -195,7 +195,8 @@ export async function epochs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = {
       archive: ARCHIVE,
-      machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options: PACKING },
+      machine: cluster.operator.load('logs.js').NAMED_LOGS,
+      packing: PACKING,
     };
   });
   const { cluster, random } = scene;
@@ -243,7 +244,7 @@ export async function epochs(world: World): Promise<void> {
 /** Records, a stream and a timer are long overdue when they are restored. They stay through all faults, until the release. */
 export async function heldRestore(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    cluster.workerOptions = { archive: ARCHIVE, machine: { ...ALARMS, options: PACKING } };
+    cluster.workerOptions = { archive: ARCHIVE, machine: ALARMS, packing: PACKING };
   });
   const { cluster, random } = scene;
   let user = await startUser(scene);

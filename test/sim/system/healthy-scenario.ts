@@ -11,8 +11,8 @@ export async function healthy(world: World): Promise<void> {
   const { cluster, random } = await start(
     world,
     (it) => {
-      const options = { packing: { packBytes: 64 * KIBIBYTE, packMillis: 500 } };
-      it.workerOptions = { archive: ARCHIVE, machine: { ...it.operator.load('logs.js').NAMED_LOGS, options } };
+      const packing = { packBytes: 64 * KIBIBYTE, packMillis: 500 };
+      it.workerOptions = { archive: ARCHIVE, machine: it.operator.load('logs.js').NAMED_LOGS, packing };
     },
     2,
   );

@@ -23,7 +23,7 @@ async function begin(world: World, hasBodies = false): Promise<LogStage> {
   const random = world.random.fork();
   const packing = { packBytes: random.pick([64, 256]) * KIBIBYTE, packMillis: random.pick([500, 2000]) };
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 4));
-  cluster.workerOptions = { machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } } };
+  cluster.workerOptions = { machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   await cluster.format();
   cluster.startAll();
   const witness = new LogWitness(cluster, hasBodies);
@@ -153,7 +153,8 @@ export async function keptSegments(world: World): Promise<void> {
   const packing = { packBytes: 32 * KIBIBYTE, packMillis: 500 }; // a pack for each record, so the leader merges none
   cluster.workerOptions = {
     retainLogBytes: 0,
-    machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } },
+    machine: cluster.operator.load('logs.js').NAMED_LOGS,
+    packing,
   };
   await cluster.format();
   cluster.startAll();
@@ -213,8 +214,8 @@ export async function bulkLogs(world: World): Promise<void> {
   const random = world.random.fork();
   const packing = { packBytes: 1024 * KIBIBYTE, packMillis: 500 };
   const cluster = new Cluster(world, NO_LEDGER, 1);
-  const machine = { ...cluster.operator.load('logs.js').NAMED_LOGS, options: { packing } };
-  cluster.workerOptions = { machine, snapshotLogBytes: 0 };
+  const machine = cluster.operator.load('logs.js').NAMED_LOGS;
+  cluster.workerOptions = { machine, packing, snapshotLogBytes: 0 };
   await cluster.format();
   cluster.startAll();
   const witness = new LogWitness(cluster);

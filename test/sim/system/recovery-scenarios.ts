@@ -22,8 +22,8 @@ interface Site extends Scene {
 
 async function begin(world: World): Promise<Site> {
   const scene = await start(world, (cluster) => {
-    const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
-    cluster.workerOptions = { archive: TIERED, machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options } };
+    const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
+    cluster.workerOptions = { archive: TIERED, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   });
   const connect = async () => (await new LogWitness(scene.cluster).connect('client')).log('orders');
   let [log, count] = [await connect(), 0];

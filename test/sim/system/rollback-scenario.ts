@@ -44,7 +44,7 @@ const sourceOf = (version: number, keepMillis: number): string => `
 function install(cluster: Cluster, version: number, keepMillis = 3_600_000): void {
   cluster.world.files.write(PATH, sourceOf(version, keepMillis));
   const packing = { packBytes: 128 * 1024, packMillis: 3000 };
-  cluster.workerOptions = { machine: { module: pathToFileURL(PATH), options: { packing } } };
+  cluster.workerOptions = { machine: { module: pathToFileURL(PATH) }, packing };
 }
 
 export async function rollback(world: World): Promise<void> {

@@ -52,10 +52,11 @@ async function startWithPacks(world: World, minWorkers: number) {
   const scene = await start(
     world,
     (cluster) => {
-      const options = { packing: { packBytes: 64 * KIBIBYTE, packMillis: 500 } };
+      const packing = { packBytes: 64 * KIBIBYTE, packMillis: 500 };
       cluster.workerOptions = {
         archive: ARCHIVE,
-        machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+        machine: cluster.operator.load('logs.js').NAMED_LOGS,
+        packing,
       };
     },
     minWorkers,

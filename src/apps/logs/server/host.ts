@@ -15,9 +15,9 @@ export interface LogHost extends BuiltInContext {
   readonly packing: Packing;
 }
 
-export const logHost = (worker: BuiltInContext): LogHost => ({
+export const logHost = (worker: BuiltInContext, packing?: Partial<Packing>): LogHost => ({
   ...worker,
   sender: new Sender(worker.client, {}),
   packs: new TieredPacks(worker.openPacks(), worker.coldTier),
-  packing: packingOf(worker.machineOptions),
+  packing: packingOf(packing),
 });

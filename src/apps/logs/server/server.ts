@@ -38,7 +38,10 @@ import { WaitingConsumers } from './waiting-consumers.ts';
 
 const SWEEP_MILLIS = 1000;
 
-export const logsService: BuiltInServiceFactory = (worker) => new LogServer(logHost(worker));
+export const logsServiceWith =
+  (packing?: Partial<LogHost['packing']>): BuiltInServiceFactory =>
+  (worker) =>
+    new LogServer(logHost(worker, packing));
 
 export class LogServer implements BuiltInService {
   readonly bodies: BodyPolicy;

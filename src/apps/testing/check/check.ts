@@ -5,8 +5,8 @@
 
 import { optionsCheck, rules } from '../../../base/options.ts';
 import { asCommonJs } from '../../../node/machine/bundle.ts';
-import type { InputOf, Machine } from '../../typed/format/definition.ts';
-import { releaseOf } from '../../typed/release/release.ts';
+import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
+import { releaseWithSettings } from '../../typed/release/with-settings.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
 import { loadSequences, Trials } from './trials.ts';
@@ -47,10 +47,10 @@ export interface CheckOptions<Of extends Machine = Machine> {
    */
   readonly steps?: number;
   /**
-   * The argument of the state machine's factory.
-   * @defaultValue undefined
+   * The settings of the state machine, as for `startNode`.
+   * @defaultValue `{}`
    */
-  readonly machineOptions?: unknown;
+  readonly settings?: SettingsOf<Of>;
 }
 
 /** How the calls of one command or query have ended. */
@@ -111,7 +111,7 @@ const checkOptions = optionsCheck<CheckOptions>({
   seed: rules.integer(0),
   runs: rules.integer(1),
   steps: rules.integer(1, 100_000),
-  machineOptions: rules.ANYTHING,
+  settings: rules.ANYTHING,
 });
 
 /**
@@ -128,10 +128,10 @@ export async function checkMachine<Of extends Machine = Machine>(
   options: CheckOptions<NoInfer<Of>> = {},
 ): Promise<CheckReport> {
   checkOptions(options);
-  const { seed = 1, runs = 10, steps: length = 100, machineOptions } = options;
+  const { seed = 1, runs = 10, steps: length = 100, settings } = options;
   const { sourcesOf, drawSequences, stepsOf } = await loadSequences();
-  const { module, bundle } = await releaseOf(machine);
-  const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href, machineOptions });
+  const { module, bundle } = await releaseWithSettings(machine, settings);
+  const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href });
   try {
     const sources = sourcesOf(await trials.description, options);
     const coverage = new Coverage(sources);

@@ -1,6 +1,7 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
 
 import { compileFunction } from 'node:vm';
+import { decodeSettings } from '../../../base/machine-settings.ts';
 import { HOST_REQUIRE } from '../../../node/machine/code.ts';
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
@@ -110,9 +111,9 @@ export type Loader = () => Promise<Module>;
 
 /** Loads a state machine's module again and again, each time with top-level variables of its own. */
 export const exactLoader =
-  ({ bundle, home, machineOptions }: Setup): Loader =>
+  ({ bundle, home }: Setup): Loader =>
   async () =>
-    moduleOf(await loadProgram(bundle, home), machineOptions);
+    moduleOf(await loadProgram(bundle, home), bundle.settings);
 
 /** An ECMAScript module is compiled at each load and never freed; a function is not. Needs `loadProgram` to have run. */
 export function quickLoader(setup: Setup): Loader {
@@ -125,11 +126,11 @@ export function quickLoader(setup: Setup): Loader {
     const evaluate = async () => run(module, Reflect.get(globalThis, HOST_REQUIRE));
     await (isTyped ? MACHINE_RUNTIME.load(text, evaluate) : evaluate());
     const exported = module.exports.default;
-    return moduleOf(exported?.default ?? exported, setup.machineOptions);
+    return moduleOf(exported?.default ?? exported, setup.bundle.settings);
   };
 }
 
-function moduleOf(factory: unknown, options: unknown): Module {
+function moduleOf(factory: unknown, settings: string | undefined): Module {
   if (typeof factory !== 'function') throw new TypeError('its default export is no function');
-  return Object.assign(() => factory(structuredClone(options)), factory);
+  return Object.assign(() => factory(decodeSettings(settings)), factory);
 }

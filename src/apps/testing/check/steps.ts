@@ -50,7 +50,6 @@ export interface Setup {
   /** See `asCommonJs`. */
   readonly commonJs: string | null;
   readonly home: string;
-  readonly machineOptions: unknown;
 }
 
 /** The inputs of each command or query: their schema, `none`, or `unknown` if its library gives no JSON Schema. */

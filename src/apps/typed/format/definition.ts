@@ -21,8 +21,43 @@ export type EventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1
 /** What its schema makes of that. */
 export type StoredEventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : Uint8Array;
 
+/** The schema of a machine's settings. It takes and gives an object. */
+export type SettingsSchema = StandardSchemaV1<object | undefined, object>;
+
+/** A value that cannot be changed at any level. */
+export type Frozen<Value> = Value extends object ? { readonly [Key in keyof Value]: Frozen<Value[Key]> } : Value;
+
+/** What handlers read as `settings`: the output of the schema. A machine without a schema has an empty object. */
+export type SettingsIn<Schema> = Schema extends StandardSchemaV1
+  ? Frozen<StandardSchemaV1.InferOutput<Schema>>
+  : Record<never, never>;
+
+/** The settings that a machine is started with: the input of its schema. Give `typeof machine`. */
+export type SettingsOf<Of> = Of extends { readonly definition: { readonly settings: infer Schema } }
+  ? [Schema] extends [null]
+    ? Record<string, never>
+    : NonNullable<StandardSchemaV1.InferInput<Extract<Schema, StandardSchemaV1>>>
+  : object;
+
+/** Makes the option `settings` compulsory for a machine whose schema has a field without a default. */
+export type SettingsOption<Of> =
+  Record<never, never> extends SettingsOf<Of> ? unknown : { readonly settings: SettingsOf<Of> };
+
+/** What `state`, a migration and a query are given. A command has the same in its context. */
+export interface SettingsContext<Settings = unknown> {
+  /**
+   * What the machine's schema has made of the settings that are in force at this place in the log. They are frozen.
+   * @example command((state, _input, { settings }) => (state.totalCents += settings.priceCents))
+   */
+  readonly settings: Settings;
+}
+
 /** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
-export interface CommandContext<Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
+export interface CommandContext<
+  Timers extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
+  Settings = unknown,
+> extends SettingsContext<Settings> {
   /** The log's time at this entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
   readonly now: number;
   /** The index of this log entry. Calls that have travelled together share it. */
@@ -72,27 +107,38 @@ export type Synchronous<Result> = Result &
   (Result extends PromiseLike<unknown> ? 'a handler cannot be async' : unknown);
 
 /** Makes a command, with or without an input. Its handler changes `state` in place. */
-export interface CommandBuilder<State, Timers extends Handlers = Handlers, Events extends EventSchemas = EventSchemas> {
+export interface CommandBuilder<
+  State,
+  Timers extends Handlers = Handlers,
+  Events extends EventSchemas = EventSchemas,
+  Settings = unknown,
+> {
   <Schema extends StandardSchemaV1, Result>(
     schema: Schema,
     run: (
       state: State,
       input: StandardSchemaV1.InferOutput<Schema>,
-      context: CommandContext<Timers, Events>,
+      context: CommandContext<Timers, Events, Settings>,
     ) => Synchronous<Result>,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
-    run: (state: State, input: undefined, context: CommandContext<Timers, Events>) => Synchronous<Result>,
+    run: (state: State, input: undefined, context: CommandContext<Timers, Events, Settings>) => Synchronous<Result>,
   ): Handler<undefined, Result>;
 }
 
 /** Makes a query, with or without an input. Its handler cannot change `state`, and has no clock and no chance. */
-export interface QueryBuilder<State> {
+export interface QueryBuilder<State, Settings = unknown> {
   <Schema extends StandardSchemaV1, Result>(
     schema: Schema,
-    run: (state: State, input: StandardSchemaV1.InferOutput<Schema>) => Synchronous<Result>,
+    run: (
+      state: State,
+      input: StandardSchemaV1.InferOutput<Schema>,
+      context: SettingsContext<Settings>,
+    ) => Synchronous<Result>,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
-  <Result>(run: (state: State) => Synchronous<Result>): Handler<undefined, Result>;
+  <Result>(
+    run: (state: State, input: undefined, context: SettingsContext<Settings>) => Synchronous<Result>,
+  ): Handler<undefined, Result>;
 }
 
 /** How long and how many idempotency keys a machine remembers. */
@@ -142,7 +188,7 @@ export interface RollbackBounds {
   readonly maxCalls?: number;
 }
 
-/** What `defineMachine` takes. Write `state` first: the compiler infers from top to bottom. */
+/** What `defineMachine` takes. Write `settings` and `state` first: the compiler infers from top to bottom. */
 export interface MachineDefinition<
   State,
   Commands extends Handlers,
@@ -150,19 +196,32 @@ export interface MachineDefinition<
   Timers extends Handlers,
   Events extends EventSchemas = EventSchemas,
   Olds = unknown,
+  Schema extends SettingsSchema | null = null,
 > {
   /** Code with another name never takes over the state. */
   readonly name: string;
   /** The version of the state's shape, from 1 on; 1 if it is left out. Code may change without it. */
   readonly version?: number;
+  /**
+   * The schema of the values that the machine is started with, such as a price. It must take and give a plain object of JSON
+   * values, and keep each field that it is given. Settings are stored in the log with the code, and a change of them is a deploy.
+   * For instance: `settings: z.object({ priceCents: z.number().int().default(500) })`.
+   * @defaultValue none: the machine refuses all settings
+   */
+  readonly settings?: Schema;
   /** Makes the initial state: an object of plain data. */
-  readonly state: () => State;
+  readonly state: (context: SettingsContext<SettingsIn<Schema>>) => State;
   /**
    * By the version that they lead to. Each declares the type of the state that it takes, and must return what the next one
    * takes; the last one, the type of `state`. A new top-level field needs none: it gets its value from `state`.
    * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
-  readonly migrations?: { readonly [To in keyof Olds]: (old: Olds[To]) => NoInfer<Migrated<To, Olds, State>> };
+  readonly migrations?: {
+    readonly [To in keyof Olds]: (
+      old: Olds[To],
+      context: SettingsContext<SettingsIn<NoInfer<Schema>>>,
+    ) => NoInfer<Migrated<To, Olds, State>>;
+  };
   /** How long and how many idempotency keys are remembered. */
   readonly idempotency?: IdempotencyOptions;
   /** How long the state from before a migration is kept, so that the migration can be taken back. */
@@ -173,11 +232,11 @@ export interface MachineDefinition<
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
-  readonly timers?: (command: CommandBuilder<State, Handlers, Events>) => Timers;
+  readonly timers?: (command: CommandBuilder<State, Handlers, Events, SettingsIn<Schema>>) => Timers;
   /** The handlers that change the state, by name, each with the schema of its input. One that throws changes nothing. */
-  readonly commands: (command: CommandBuilder<State, Timers, Events>) => Commands;
+  readonly commands: (command: CommandBuilder<State, Timers, Events, SettingsIn<Schema>>) => Commands;
   /** The handlers that only read the state, by name. */
-  readonly queries?: (query: QueryBuilder<State>) => Queries;
+  readonly queries?: (query: QueryBuilder<State, SettingsIn<Schema>>) => Queries;
 }
 
 /** A definition after it was checked, with its defaults and handlers. */
@@ -186,15 +245,18 @@ export interface CheckedDefinition<
   Commands extends Handlers = Handlers,
   Queries extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
+  Schema extends SettingsSchema | null = SettingsSchema | null,
 > {
   /** What the state belongs to. Code with another name never takes it over. */
   readonly name: string;
   /** The version of the state's shape. */
   readonly version: number;
+  /** The schema of its settings; null if it takes none. */
+  readonly settings: Schema;
   /** Makes the initial state. */
-  readonly state: () => State;
+  readonly state: (context: never) => State;
   /** The function that leads to each version from the one before. */
-  readonly migrations: Readonly<Record<number, (old: never) => object>>;
+  readonly migrations: Readonly<Record<number, (old: never, context: never) => object>>;
   /** How long and how many idempotency keys are remembered. */
   readonly idempotency: Required<IdempotencyOptions>;
   /** How long the state from before a migration is kept. */
@@ -215,7 +277,8 @@ export interface Machine<
   Commands extends Handlers = Handlers,
   Queries extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
+  Schema extends SettingsSchema | null = SettingsSchema | null,
 > extends StateMachineFactory {
   /** What was given to `defineMachine`, with the defaults filled in. */
-  readonly definition: CheckedDefinition<State, Commands, Queries, Events>;
+  readonly definition: CheckedDefinition<State, Commands, Queries, Events, Schema>;
 }

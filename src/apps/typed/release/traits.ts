@@ -26,7 +26,7 @@ export function traitsOf(definition: CheckedDefinition): Map<string, string> {
     }
   };
   add('its name, version or bounds', () => [name, version, idempotency, rollback, Object.keys(migrations)]);
-  add('its initial state', state);
+  add('its initial state', () => state({ settings: {} } as never));
   add('its events', () => Object.keys(events ?? {}));
   for (const [log, schema] of Object.entries(events ?? {})) add(`the schema of events.${log}`, () => textOf(schema));
   for (const section of ['commands', 'queries', 'timers'] as const) {

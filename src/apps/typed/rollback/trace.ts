@@ -44,6 +44,7 @@ export class Trace {
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);
     const traced: CommandContext = {
+      settings: context.settings,
       get now() {
         return context.now;
       },

@@ -3,11 +3,12 @@
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
 import { type Call, type CallOutcome, isWorded, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
+import type { CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { checkInput, describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, the messages, and short outcomes for all other calls, a result stays below its bound. */
@@ -27,20 +28,20 @@ export function unknownName(kind: string, name: string, known: object): Rejectio
   return new Rejection(OUTCOME.unknown, `the state machine has no ${kind} ${name}; it has ${names}`);
 }
 
-export function timerHandler({ timers, commands }: CheckedDefinition, name: string): Handler {
+export function timerHandler({ timers, commands }: ConfiguredDefinition, name: string): Handler {
   const handler = timers[name] ?? commands[name];
   if (handler === undefined) throw unknownName('timer or command', name, { ...timers, ...commands });
   return handler;
 }
 
 export class Commands {
-  readonly #definition: CheckedDefinition;
+  readonly #definition: ConfiguredDefinition;
   readonly #parts: Parts;
   readonly #context: CommandContext;
   /** Null unless a handler runs. */
   #entry: EntryContext | null = null;
 
-  constructor(definition: CheckedDefinition, parts: Parts) {
+  constructor(definition: ConfiguredDefinition, parts: Parts) {
     this.#definition = definition;
     this.#parts = parts;
     const entry = (): EntryContext => {
@@ -49,6 +50,7 @@ export class Commands {
     };
     // Arrow functions, so that a handler may destructure its context.
     this.#context = Object.freeze({
+      settings: definition.context.settings,
       get now() {
         return entry().timestampMillis;
       },

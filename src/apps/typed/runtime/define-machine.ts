@@ -9,6 +9,7 @@ import type {
   Handlers,
   Machine,
   MachineDefinition,
+  SettingsSchema,
 } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
 import { traceOrigin } from './origin.ts';
@@ -16,6 +17,7 @@ import { traceOrigin } from './origin.ts';
 const FIELDS = [
   'name',
   'version',
+  'settings',
   'state',
   'migrations',
   'idempotency',
@@ -56,11 +58,12 @@ export function defineMachine<
   Timers extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
   Olds = unknown,
+  Schema extends SettingsSchema | null = null,
 >(
-  definition: MachineDefinition<State, Commands, Queries, Timers, Events, Olds>,
-): Machine<State, Commands, Queries, Events> {
-  const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events>;
-  const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
+  definition: MachineDefinition<State, Commands, Queries, Timers, Events, Olds, Schema>,
+): Machine<State, Commands, Queries, Events, NoInfer<Schema>> {
+  const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events, Schema>;
+  const machine = Object.assign((settings: unknown) => new TypedMachine(checked, settings), { definition: checked });
   // The key is spelt out, since by it `bundleCall` knows this function in an application's bundle.
   return Object.defineProperty(machine, Symbol.for('scriptorium/machine#defineMachine'), {
     value: traceOrigin(defineMachine),
@@ -69,10 +72,12 @@ export function defineMachine<
 
 function check(given: unknown): CheckedDefinition {
   const fields = fieldsOf(given, 'the definition', FIELDS);
-  const { name, version = 1, state, migrations = {} } = fields;
+  const { name, version = 1, settings = null, state, migrations = {} } = fields;
   if (typeof name !== 'string' || !CALL_NAME.test(name))
     refuse('`name` must be 1 to 200 ASCII characters without spaces');
   checkInteger(version, '`version`', MAX_VERSION);
+  if (settings !== null && !isSchema(settings))
+    refuse('`settings` must be a Standard Schema (of zod, valibot, arktype…); give the values to startNode');
   checkFunction(state, '`state`', 'state: () => ({ count: 0 })');
   for (const [to, migration] of Object.entries(fieldsOf(migrations, '`migrations`'))) {
     if (!/^[1-9]\d*$/.test(to) || Number(to) < 2 || Number(to) > version)
@@ -91,6 +96,7 @@ function check(given: unknown): CheckedDefinition {
   return {
     name,
     version,
+    settings,
     state,
     migrations,
     idempotency: boundsOf('idempotency', fields.idempotency),

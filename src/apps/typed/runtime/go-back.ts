@@ -7,7 +7,7 @@ import { formatCounted } from '../../../base/format.ts';
 import type { CodeChange } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition, CommandContext, Handler } from '../format/definition.ts';
+import type { CommandContext, Handler } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
 import {
   type Consent,
@@ -22,6 +22,7 @@ import type { Timer } from '../timers/queue.ts';
 import { decodeValue, type Store } from '../values/index.ts';
 import { within } from './ambient.ts';
 import { outcomeOf, Rejection, returned, validated } from './outcomes.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 const MAX_LISTED_BYTES = 1.5 * 1024 * 1024;
 /** What a listed call takes at most besides its name, key and input. */
@@ -32,7 +33,7 @@ const COMPARED = ['input', 'result', 'events', 'timers'] as const;
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
 /** Throws, with the remedy, unless the state of this code's version is kept. */
-export function pastOf({ version }: CheckedDefinition, from: number, kept: KeptStates): Past {
+export function pastOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): Past {
   const past = kept.take(version);
   if (past !== null) return past;
   throw new Error(
@@ -42,7 +43,7 @@ export function pastOf({ version }: CheckedDefinition, from: number, kept: KeptS
 
 /** Brings `past.store` up to date, and leaves the report in `kept`. */
 export function goBack(
-  definition: CheckedDefinition,
+  definition: ConfiguredDefinition,
   from: number,
   past: Past,
   kept: KeptStates,
@@ -78,7 +79,7 @@ export function goBack(
   kept.wentBack({ from, to: definition.version, groups: [...groups.values()], calls: listed(calls) });
 }
 
-export const describeKept = ({ version }: CheckedDefinition, { kept, last }: KeptStates): CallOutcome =>
+export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: KeptStates): CallOutcome =>
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
 /** Asked of code before an ordinary deploy. A worker that was started with a stale image must not undo what clients have done. */
@@ -101,7 +102,7 @@ export function checkConsent({ fresh }: KeptStates, { from, to, groups }: Consen
   );
 }
 
-function replay(definition: CheckedDefinition, store: Store, run: Run): Verdict {
+function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdict {
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
@@ -109,6 +110,7 @@ function replay(definition: CheckedDefinition, store: Store, run: Run): Verdict 
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };
   const context: CommandContext = {
+    settings: definition.context.settings,
     now: run.timestampMillis,
     index: run.index,
     random: () => entry.random(),
@@ -134,7 +136,7 @@ function replay(definition: CheckedDefinition, store: Store, run: Run): Verdict 
   }
 }
 
-function handlerOf({ commands, timers }: CheckedDefinition, name: string, isTimer: boolean): Handler {
+function handlerOf({ commands, timers }: ConfiguredDefinition, name: string, isTimer: boolean): Handler {
   const handler = commands[name] ?? (isTimer ? timers[name] : undefined);
   if (handler === undefined) throw new Rejection(OUTCOME.unknown, name);
   return handler;

@@ -3,6 +3,7 @@
  * the lower kinds on to its named logs.
  */
 
+import type { MachineSettings } from '../../../base/machine-settings.ts';
 import type { RestoreMark } from '../../../core/types.ts';
 import type { BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
 import type { CodeChange, EntryContext } from '../../../node/machine/contract.ts';
@@ -26,7 +27,7 @@ import type { Consent } from '../format/rollback.ts';
 import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
-import { guardAmbient, within } from './ambient.ts';
+import { guardAmbient, timeless, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { checkConsent, checkNothingUndone, describeKept } from './go-back.ts';
 import { outcomeOf } from './outcomes.ts';
@@ -34,13 +35,18 @@ import { checkOutline, type Outline, outlineOf } from './outline.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
+import { type ConfiguredDefinition, checkSettings, configured } from './settings.ts';
 import { statePage } from './state-pages.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
+const SETTINGS = {
+  isSame: (one: MachineSettings, other: MachineSettings) => JSON.stringify(one) === JSON.stringify(other),
+  isLogged: true,
+};
 
 export class TypedMachine implements BuiltInStateMachine {
   readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
-  readonly #definition: CheckedDefinition;
+  readonly #definition: ConfiguredDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
   readonly #counts: CallCounts;
@@ -48,8 +54,10 @@ export class TypedMachine implements BuiltInStateMachine {
   /** Since `report`. No part of the state. */
   #hasApplied = false;
 
-  constructor(definition: CheckedDefinition) {
+  constructor(checked: CheckedDefinition, given: unknown) {
     guardAmbient();
+    const settings = timeless('the schema of the settings', () => checkSettings(checked, given), SETTINGS);
+    const definition = configured(checked, settings);
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);

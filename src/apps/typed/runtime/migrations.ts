@@ -1,13 +1,13 @@
 /** Brings the state of other code into the shape of this code, and tells whether the result looks like a slip. */
-import type { CheckedDefinition } from '../format/definition.ts';
 import { Store } from '../values/index.ts';
 import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
 import { timeless } from './ambient.ts';
 import { Census } from './census.ts';
 import { describeThrown, isAbandoned } from './outcomes.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 type Fields = Record<string, unknown>;
-type Migration = CheckedDefinition['migrations'][number];
+type Migration = (old: never) => object;
 
 const CONTAINERS: Readonly<Record<string, string>> = {
   object: 'an object',
@@ -31,14 +31,15 @@ interface Adopted {
   readonly misfit: string | null;
 }
 
-export const initialStore = ({ state }: CheckedDefinition): Store => made('the initial state', state).store;
+export const initialStore = ({ state, context }: ConfiguredDefinition): Store =>
+  made('the initial state', () => state(context as never)).store;
 
 /** The top-level fields; none if the state is an array, Map or Set. */
 export const fieldsOf = (store: Store): string[] =>
   store.view((state) => (Symbol.iterator in (state as object) ? [] : Object.keys(state as object)));
 
 /** Runs the missing migrations, and adds those `declared` fields that are new. Throws, with the remedy, if there is no result. */
-export function adopt(old: Inherited, definition: CheckedDefinition, declared: readonly string[]): Adopted {
+export function adopt(old: Inherited, definition: ConfiguredDefinition, declared: readonly string[]): Adopted {
   const known = new Set(old.fields);
   const added = declared.filter((field) => !known.has(field));
   const isMigrated = old.version !== definition.version;
@@ -61,7 +62,7 @@ export function adopt(old: Inherited, definition: CheckedDefinition, declared: r
 
 const has = (store: Store, field: string): boolean => store.view((state) => Object.hasOwn(state as object, field));
 
-function migrate(old: Inherited, { version, migrations }: CheckedDefinition, defaults: Fields): Adopted {
+function migrate(old: Inherited, { version, migrations, context }: ConfiguredDefinition, defaults: Fields): Adopted {
   const from = old.version;
   let { store } = old;
   let state = store.copy() as Fields;
@@ -69,8 +70,9 @@ function migrate(old: Inherited, { version, migrations }: CheckedDefinition, def
   const emptyBefore = new Set(emptyFieldsOf(state));
   const steps: Migration[] = [];
   for (let to = from + 1; to <= version; to++) {
-    const migration = migrations[to];
-    if (migration === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
+    const declared = migrations[to];
+    if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
+    const migration: Migration = (before) => declared(before, context as never);
     // A result may hold one object in two places. The next migration finds two, as it would in a deploy of its own.
     steps.push(migration);
     const unused = to === from + 1 ? [state] : [];
@@ -90,7 +92,7 @@ function migrate(old: Inherited, { version, migrations }: CheckedDefinition, def
 }
 
 /** What the migrations of this code would make of a state; null if one is missing or fails. */
-export function migratedAgain(old: Inherited, definition: CheckedDefinition): Store | null {
+export function migratedAgain(old: Inherited, definition: ConfiguredDefinition): Store | null {
   try {
     return migrate(old, definition, {}).store;
   } catch {

@@ -2,10 +2,12 @@
  * Finds edits that need a new `version`, and have none. No migration runs for them, so they would silently miss the live state, and
  * no earlier state would be kept. In the trial of a deploy, the running code makes an outline of itself, and the new code checks it.
  */
-import type { CheckedDefinition } from '../format/definition.ts';
+
+import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
 import { Store } from '../values/index.ts';
 import { initialStore, migratedAgain } from './migrations.ts';
 import type { Parts } from './parts.ts';
+import { type ConfiguredDefinition, configured } from './settings.ts';
 
 const MAX_SHAPE_FIELDS = 1000;
 const MAX_SHAPE_DEPTH = 16;
@@ -19,6 +21,8 @@ type Shape = string | null | Map<string, Shape>;
 
 export interface Outline {
   readonly version: number;
+  /** What the schema has made of the settings, as from `encodeSettings`. */
+  readonly settings: string | undefined;
   /** Of `state()`. */
   readonly shape: Shape;
   /** Digests of what the migrations make of the last kept state, by the path of each top-level field. */
@@ -27,14 +31,42 @@ export interface Outline {
   readonly defaults: Map<string, string>;
 }
 
-export const outlineOf = (definition: CheckedDefinition, parts: Parts): Outline => ({
+export const outlineOf = (definition: ConfiguredDefinition, parts: Parts): Outline => ({
   version: definition.version,
+  settings: encodeSettings(definition.context.settings),
   shape: shapeOf(definition),
   ...digestsOf(definition, parts),
 });
 
 /** Throws, with the remedy, if this code differs from the `old` one in a way that only a migration could bring to the state. */
-export function checkOutline(definition: CheckedDefinition, parts: Parts, old: Outline): void {
+export function checkOutline(definition: ConfiguredDefinition, parts: Parts, old: Outline): void {
+  try {
+    compare(definition, parts, old);
+  } catch (difference) {
+    if (!isDueToSettings(definition, parts, old)) throw difference;
+  }
+}
+
+/**
+ * A migration or `state()` that reads a setting gives another result when that setting changes. This is no edit of the code, and
+ * must not keep the new settings from being deployed. So the new code is compared once more, with the old settings.
+ */
+function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: Outline): boolean {
+  const { settings } = definition.context;
+  if (encodeSettings(settings) === old.settings) return false;
+  const oldSettings = decodeSettings(old.settings);
+  // An optional setting may have been unset before, and a setting may be new to the code. Both readings are tried.
+  return [oldSettings, Object.freeze({ ...settings, ...oldSettings })].some((one) => {
+    try {
+      compare(configured(definition, one), parts, old);
+      return true;
+    } catch {
+      return false;
+    }
+  });
+}
+
+function compare(definition: ConfiguredDefinition, parts: Parts, old: Outline): void {
   const { version } = definition;
   if (version !== old.version) return;
   const raise = `add a migration to \`version: ${version + 1}\``;
@@ -76,7 +108,7 @@ function kindInWords(value: unknown): string | null {
   return type === undefined ? OBJECT : `a ${type.name}`;
 }
 
-function shapeOf(definition: CheckedDefinition): Shape {
+function shapeOf(definition: ConfiguredDefinition): Shape {
   let left = MAX_SHAPE_FIELDS;
   const visit = (value: unknown, depth: number): Shape => {
     const kind = kindInWords(value);
@@ -89,7 +121,7 @@ function shapeOf(definition: CheckedDefinition): Shape {
   return visit(initialStore(definition).copy(), 0);
 }
 
-function digestsOf(definition: CheckedDefinition, { kept }: Parts): Pick<Outline, 'migrated' | 'defaults'> {
+function digestsOf(definition: ConfiguredDefinition, { kept }: Parts): Pick<Outline, 'migrated' | 'defaults'> {
   const past = kept.newest(MAX_KEPT_BYTES);
   const store = past && migratedAgain(past, definition);
   if (store === null) return { migrated: new Map(), defaults: new Map() };

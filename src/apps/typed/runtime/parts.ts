@@ -9,7 +9,6 @@ import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
-import type { CheckedDefinition } from '../format/definition.ts';
 import { KeptStates } from '../rollback/kept-states.ts';
 import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
@@ -18,6 +17,7 @@ import { Events } from './events.ts';
 import { goBack, pastOf } from './go-back.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { adopt, fieldsOf, initialStore } from './migrations.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 /** "STYP". */
 const MAGIC = 0x5059_5453;
@@ -34,9 +34,9 @@ export class Parts {
   /** The version of the runtime whose behaviour and formats this machine has. */
   readonly runtime = loadedVersion();
   readonly #fields: readonly string[];
-  readonly #definition: CheckedDefinition;
+  readonly #definition: ConfiguredDefinition;
 
-  constructor(definition: CheckedDefinition) {
+  constructor(definition: ConfiguredDefinition) {
     this.#definition = definition;
     this.events = new Events(this.logs, definition.events);
     this.keys = new IdempotencyKeys(definition.idempotency);

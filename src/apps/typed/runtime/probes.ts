@@ -1,7 +1,6 @@
 /** The state machine's side of the trial of a deploy. Only copies of the state are asked; see format/probes.ts. */
 import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition } from '../format/definition.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';
 import { decodeValue } from '../values/index.ts';
 import { within } from './ambient.ts';
@@ -10,6 +9,7 @@ import { Commands, timerHandler } from './commands.ts';
 import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import { answerQuery } from './queries.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 const MAX_TIMER_BYTES = 4096;
 const MAX_TIMERS = 256;
@@ -24,7 +24,7 @@ export function timerProbes({ timers }: Parts): CallOutcome {
 }
 
 /** NaN in the result or the state counts as a failure: it is what arithmetic on a missing field gives in place of an error. */
-export function answerProbe(definition: CheckedDefinition, parts: Parts, probe: Probe): CallOutcome {
+export function answerProbe(definition: ConfiguredDefinition, parts: Parts, probe: Probe): CallOutcome {
   const { of, name, input } = probe;
   const outcome =
     of === 'query' ? answerQuery(definition, parts, { name, key: '', input }) : runAndUndo(definition, parts, probe);
@@ -36,7 +36,11 @@ export function answerProbe(definition: CheckedDefinition, parts: Parts, probe: 
     : outcomeOf(OUTCOME.failed, `${name}: ${invalid}`);
 }
 
-function runAndUndo(definition: CheckedDefinition, parts: Parts, { of, name, input, nowMillis }: Probe): CallOutcome {
+function runAndUndo(
+  definition: ConfiguredDefinition,
+  parts: Parts,
+  { of, name, input, nowMillis }: Probe,
+): CallOutcome {
   const handler = of === 'timer' ? timerHandler(definition, name) : definition.commands[name];
   if (handler === undefined) return outcomeOf(OUTCOME.unknown, name);
   const entry = new Entry(0, 0, nowMillis);

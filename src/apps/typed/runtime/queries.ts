@@ -1,12 +1,13 @@
 /** Answers the queries of a typed state machine, from its state alone. */
 import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition, Handler } from '../format/definition.ts';
+import type { Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';
 import { refusalCount, timeless } from './ambient.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
+import type { ConfiguredDefinition } from './settings.ts';
 
 /** Leaves space for what is put around an answer. */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
@@ -17,7 +18,7 @@ const ANSWERS = {
   isLogged: false,
 };
 
-export function answerQuery(definition: CheckedDefinition, parts: Parts, call: Call): CallOutcome {
+export function answerQuery(definition: ConfiguredDefinition, parts: Parts, call: Call): CallOutcome {
   try {
     return timeless('a query', () => runQuery(definition, parts, call), ANSWERS);
   } catch (error) {
@@ -25,7 +26,7 @@ export function answerQuery(definition: CheckedDefinition, parts: Parts, call: C
   }
 }
 
-function runQuery({ queries }: CheckedDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
+function runQuery({ queries, context }: ConfiguredDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
   const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES);
   try {
     const handler = queries[name];
@@ -33,7 +34,7 @@ function runQuery({ queries }: CheckedDefinition, { store }: Parts, { name, inpu
     const checked = validated(handler, name, decodeValue(input));
     return store.view((state) => {
       try {
-        return returned(handler.run(state as never, checked as never, undefined as never), MAX_ANSWER_BYTES);
+        return returned(handler.run(state as never, checked as never, context as never), MAX_ANSWER_BYTES);
       } catch (error) {
         return outcomeOfError(error);
       }
@@ -44,7 +45,7 @@ function runQuery({ queries }: CheckedDefinition, { store }: Parts, { name, inpu
 }
 
 /** Asked of new code before it is deployed. Throws if a pending timer could not run. */
-export function checkTimers(definition: CheckedDefinition, { timers }: Parts): void {
+export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts): void {
   for (const { command, input } of timers.pending()) {
     try {
       checkInput(timerHandler(definition, command), command, input);
@@ -66,7 +67,7 @@ function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   }
 }
 
-export function describe({ name, version, commands, queries }: CheckedDefinition): CallOutcome {
+export function describe({ name, version, commands, queries }: ConfiguredDefinition): CallOutcome {
   const description: MachineDescription = {
     name,
     version,

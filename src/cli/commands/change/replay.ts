@@ -8,6 +8,7 @@ import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../ops/operator/control/replay.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';
+import { machineSettings, readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
 import { accessOptions, allowBuffered, isClusterGiven, json, machineAt, readCluster } from '../../options/shared.ts';
 import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
@@ -15,7 +16,9 @@ import { archiveKey, archiveSource, until } from '../../services/archive/options
 
 const options = {
   machine: filePath({ description: 'State-machine module to check.' }),
+  machineSettings,
   baseline: filePath({ description: 'State-machine module that runs today: the answers of both are compared.' }),
+  baselineSettings: settingsOption({ description: 'Settings of --baseline; without it those of --machine.' }),
   dir: directoryPath({ description: 'Directory of a scribe that does not run, or a copy of one.' }),
   cluster: filePath({ description: "A running cluster's file: the log is read from its archive and its scribes." }),
   from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.' }),
@@ -52,9 +55,13 @@ export const replay = defineCommand({
     if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
       throw badOption('either --dir or --cluster or --from is needed');
     if (settings.until !== undefined && from === undefined) throw badOption('--until goes with --from');
+    if (settings.baselineSettings !== undefined && baseline === undefined)
+      throw badOption('--baseline-settings needs --baseline');
+    const ofMachine = readSettings(settings.machineSettings);
+    const ofBaseline = readSettings(settings.baselineSettings, '--baseline-settings') ?? ofMachine;
     const modules = [
-      await machineAt('--machine', machine),
-      baseline === undefined ? null : await machineAt('--baseline', baseline),
+      { ...(await machineAt('--machine', machine)), settings: ofMachine },
+      baseline === undefined ? null : { ...(await machineAt('--baseline', baseline)), settings: ofBaseline },
     ] as const;
     const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
     const found = await withHistory(settings, use);

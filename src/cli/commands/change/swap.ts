@@ -5,6 +5,7 @@ import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import { findLeader } from '../../../ops/operator/control/members.ts';
 import { swapMachine } from '../../../ops/operator/control/swap.ts';
 import { defineCommand, EXIT } from '../../command.ts';
+import { readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { accessOptions, cluster, json, readContacts, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
@@ -13,6 +14,9 @@ import { dryRun, statePath } from '../../services/typed/state.ts';
 const options = {
   machine: filePath({
     description: 'The new state-machine module. It must lie beside the old one on the host of the leader.',
+  }),
+  machineSettings: settingsOption({
+    description: 'Its settings: a JSON object, or a file with one; without it those that are in force.',
   }),
   replay: toggle({
     description: 'The new module builds the state from the log; for old code without a working snapshot.',
@@ -29,11 +33,12 @@ export const swap = defineCommand({
   name: 'swap',
   examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
-  async run({ machine, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
+  async run({ machine, machineSettings, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');
     if (!existsSync(machine)) throw badOption(`--machine: there is no file ${machine}`);
     if (isDry && replay) throw badOption('--dry-run does not go with --replay; `scriptorium replay` tries that');
     if (path !== undefined && !isDry) throw badOption('--path needs --dry-run');
+    const given = readSettings(machineSettings);
     const contacts = await readContacts(access, named);
     const { status } = await findLeader(contacts);
     if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
@@ -42,8 +47,9 @@ export const swap = defineCommand({
       throw badOption(
         `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
       );
-    if (isDry) return await dryRun(contacts, machine, path, asJson);
-    const { id, machine: name } = await swapMachine(contacts, machine, replay);
+    const settings = given ?? status.machineSettings;
+    if (isDry) return await dryRun(contacts, machine, path, asJson, settings);
+    const { id, machine: name } = await swapMachine(contacts, machine, replay, settings);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
     else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);
     return EXIT.done;

@@ -374,7 +374,13 @@ async function measureMachine(
   const running = namesCluster(settings) ? await reachCluster(settings) : null;
   const cluster = running
     ? await joinCluster(running.contacts, running.tls, machine, allowedGrowth(settings), context.names)
-    : await startOwnCluster({ ...settings, machine: machine.module, parentDirectory, scribes: settings.scribeCount });
+    : await startOwnCluster({
+        ...settings,
+        machine: machine.module,
+        settingsOfMachine: machine.settings,
+        parentDirectory,
+        scribes: settings.scribeCount,
+      });
   const subject = machineSubject(machine, cluster, running ? 'running cluster' : settings.mode);
   try {
     context.note('bench: what each command costs');

@@ -2,12 +2,14 @@
 
 import { parse } from 'node:path';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
+import { encodeSettings } from '../../../base/machine-settings.ts';
 import { VERSION } from '../../../base/version.ts';
 import { portableModule } from '../../../node/machine/bundle.ts';
 import type { HostNames } from '../../../tools/bench/host-observer.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { type Host, lastLines } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
+import { readSettings } from '../../options/machine-settings.ts';
 import { badOption, type Option, refuse, toggle } from '../../options/options.ts';
 import { machineAt } from '../../options/shared.ts';
 import { note, printable, progressLine } from '../../output.ts';
@@ -63,6 +65,7 @@ interface Placed {
   readonly against?: readonly string[];
   readonly tls: string | undefined;
   readonly machine?: string | undefined;
+  readonly machineSettings?: string | undefined;
   readonly calls?: string | undefined;
   readonly loadOn: string | undefined;
 }
@@ -187,6 +190,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
       cluster: host.path('cluster.json'),
       tls: undefined,
       machine: await bring(host, 'machine', settings.machine),
+      machineSettings: encodeSettings(readSettings(settings.machineSettings)),
       calls: await bring(host, 'calls', settings.calls),
     };
     const file = host.path('logs', `${command}.json`);

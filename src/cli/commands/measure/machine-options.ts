@@ -1,12 +1,14 @@
 /** The options with which `bench`, `tune` and `stress` run a state machine of the user's. */
 import { existsSync } from 'node:fs';
 import { loadMachine, type UserMachine } from '../../../tools/machine/calls.ts';
+import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { badOption, filePath, type Settings, toggle } from '../../options/options.ts';
 
 export const machineOptions = {
   machine: filePath({
     description: 'Your state machine: the load is a mix of its commands, drawn from their schemas.',
   }),
+  machineSettings,
   calls: filePath({ description: 'For --machine: a module that exports inputs as `commands`, and `invariants`.' }),
   allowRandomCommands: toggle({ description: 'Let --machine change the state of a running cluster for good.' }),
 };
@@ -16,7 +18,9 @@ export async function machineOf(settings: Settings<typeof machineOptions>, seed?
   const { machine, calls, allowRandomCommands } = settings;
   for (const [option, file] of Object.entries({ machine, calls }))
     if (file !== undefined && !existsSync(file)) throw badOption(`--${option}: there is no file ${file}`);
-  if (machine !== undefined) return await loadMachine({ machine, calls, allowRandomCommands, seed });
+  const given = readSettings(settings.machineSettings);
+  if (machine !== undefined) return await loadMachine({ machine, settings: given, calls, allowRandomCommands, seed });
+  if (given !== undefined) throw badOption('--machine-settings needs --machine');
   if (calls !== undefined || allowRandomCommands) throw badOption('--calls and --allow-random-commands need --machine');
   return null;
 }

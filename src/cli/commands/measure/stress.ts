@@ -11,6 +11,7 @@ import { making } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { withOutcome } from '../../../tools/fleet/host.ts';
+import { sh } from '../../../tools/fleet/shell.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
 import { FAULT_NAMES, type FaultName, faultsFor, MOUNTING_FAULTS, whyUnfit } from '../../../tools/stress/faults.ts';
@@ -280,6 +281,7 @@ export const stress = defineCommand({
       ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
       ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
       ...(['machine', 'calls'] as const).flatMap((name) => (settings[name] ? `--${name} ${settings[name]}` : [])),
+      ...(settings.machineSettings ? [sh`--machine-settings ${settings.machineSettings}`] : []),
       ...(settings.allowRandomCommands ? ['--allow-random-commands'] : []),
       ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),

@@ -161,7 +161,14 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
   const mode = 'embedded';
   const parentDirectory = await diskFor(settings);
   const module = machine?.module ?? COUNTER;
-  const cluster = await startOwnCluster({ ...settings, mode, machine: module, parentDirectory, scribes: 3 });
+  const cluster = await startOwnCluster({
+    ...settings,
+    mode,
+    machine: module,
+    settingsOfMachine: machine?.settings,
+    parentDirectory,
+    scribes: 3,
+  });
   try {
     const { clusterId, scribes } = cluster.local!;
     const { use } = await serversOf({ clusterId, scribes: scribes.map(({ address }) => address), workers: [] }, false);

@@ -5,13 +5,14 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { encodeSettings } from '../../../base/machine-settings.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { awaitLeader, type Replay } from '../../../net/rpc/status-queries.ts';
 import { bundleModule } from '../../../node/machine/bundle.ts';
 import { runtimeOf } from '../../../node/machine/code.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { whyNotEmptyStart } from '../../../ops/bootstrap/earlier-clusters.ts';
-import { Reloader } from '../../../ops/operator/control/reload.ts';
+import { Reloader, type ReloadListener } from '../../../ops/operator/control/reload.ts';
 import {
   clusterFileIn,
   type LocalCluster,
@@ -21,6 +22,7 @@ import {
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { toldToStop } from '../../lifetime.ts';
+import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
@@ -49,6 +51,7 @@ const options = {
     unit: 'port',
   }),
   machine: machineOption,
+  machineSettings,
   httpTokens: httpOptions.httpTokens,
   ...engineOptions,
   snapshotLogMib: integer({
@@ -140,17 +143,23 @@ function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Pro
   return Promise.race([awaitLeader(started, { signal, onReplay: tellReplay() }), ...failures]);
 }
 
-/** Takes the code of `machine` whenever it is saved. */
-async function reloadOnSave({ clusterFile, workers }: LocalCluster, machine: string): Promise<Reloader> {
+/** Takes the code of `machine` whenever it is saved, or the file with its settings. */
+async function reloadOnSave(
+  { clusterFile, workers }: LocalCluster,
+  machine: string,
+  given: string | undefined,
+): Promise<Reloader> {
   const addresses = workers.map(({ address }) => address);
-  return new Reloader(await readContacts({ cluster: clusterFile, tls: undefined }, addresses), machine, {
+  const contacts = await readContacts({ cluster: clusterFile, tls: undefined }, addresses);
+  const listener: ReloadListener = {
     taken: () => note(`${machine} serves as it is saved`),
     failed(error) {
       const isRefused = isScriptoriumError(error) && error.outcome === 'not-executed';
       const reason = error instanceof Error ? error.message : String(error);
       note(isRefused ? `the old code goes on serving: ${reason}` : reason);
     },
-  });
+  };
+  return new Reloader(contacts, machine, listener, { file: settingsFileIn(given), read: () => readSettings(given) });
 }
 
 /** Tells without running the module. False also if it cannot be bundled; the worker that loads it says why. */
@@ -168,6 +177,9 @@ export const dev = defineCommand({
     checkEngineOptions(settings);
     const { httpTokens } = settings;
     const { machine } = settings;
+    if (settings.machineSettings !== undefined && machine === undefined)
+      throw badOption('--machine-settings needs --machine');
+    const ofMachine = encodeSettings(readSettings(settings.machineSettings));
     const hasLogs = machine === 'scriptorium/logs' || (machine !== undefined && (await isTypedModule(machine)));
     if (httpTokens !== undefined && !hasLogs)
       throw badOption(
@@ -195,6 +207,7 @@ export const dev = defineCommand({
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
       workerFlags: [
         ...flag('--heartbeat-millis', settings.heartbeatMillis),
+        ...flag('--machine-settings', ofMachine),
         ...flag('--http-tokens', httpTokens),
         ...flag('--archive', wanted?.url),
         ...flag('--archive-key', settings.archiveKey),
@@ -216,7 +229,7 @@ export const dev = defineCommand({
         for (const [id, { pid, exited }] of cluster.processes)
           void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
         if (settings.machine !== undefined && settings.machine !== 'scriptorium/logs')
-          reloader = await reloadOnSave(cluster, settings.machine);
+          reloader = await reloadOnSave(cluster, settings.machine, settings.machineSettings);
         await stopped;
       }
     } catch (error) {

@@ -2,10 +2,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, parse } from 'node:path';
 import { readTokenFile } from '../../../apps/streams/http/token-file.ts';
+import { encodeSettings } from '../../../base/machine-settings.ts';
 import { portableModule } from '../../../node/machine/bundle.ts';
 import { readKeyFile } from '../../../ops/archive/key-file.ts';
 import { readFleetFile } from '../../../tools/fleet/fleet-file.ts';
 import { DEFAULT_PORT, type UpOptions } from '../../../tools/fleet/up.ts';
+import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { badOption, filePath, integer, type Settings } from '../../options/options.ts';
 import { textInFile } from '../../options/settings.ts';
 import { machineAt, machineOption } from '../../options/shared.ts';
@@ -13,6 +15,7 @@ import { archiveOptions } from '../../services/archive/options.ts';
 
 export const workerOptions = {
   machine: machineOption,
+  machineSettings,
   httpPort: integer({
     description: 'Port of each worker for Durable Streams over HTTPS; needs --machine and --http-tokens.',
     minimum: 1024,
@@ -25,7 +28,8 @@ export const workerOptions = {
 
 type Given = Settings<typeof workerOptions> & { readonly outDir: string; readonly port: number | undefined };
 
-async function flagsAndFiles({ machine, httpPort, httpTokens, archive, archiveKey, outDir }: Given) {
+async function flagsAndFiles(given: Given) {
+  const { machine, httpPort, httpTokens, archive, archiveKey, outDir } = given;
   const workerFlags: Record<string, string> = {
     ...(machine !== undefined && { '--machine': machine }),
     ...(httpPort !== undefined && { '--http': String(httpPort) }),
@@ -43,6 +47,11 @@ async function flagsAndFiles({ machine, httpPort, httpTokens, archive, archiveKe
     const { name } = await machineAt('--machine', machine);
     if (name === undefined)
       bring('--machine', `${parse(machine).name}.mjs`, await portableModule(machine), '`swap` changes the code');
+  }
+  if (given.machineSettings !== undefined) {
+    if (machine === undefined) throw badOption('--machine-settings needs --machine');
+    const text = encodeSettings(readSettings(given.machineSettings)) ?? '{}';
+    bring('--machine-settings', 'machine-settings.json', text, '`swap` changes the settings');
   }
   if (httpTokens !== undefined) {
     await readTokenFile(httpTokens);

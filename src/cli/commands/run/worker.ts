@@ -24,6 +24,7 @@ import { checkArchiveOptions, launchWorker } from '../../../start-worker.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
+import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import {
   address,
   addresses,
@@ -66,8 +67,9 @@ export const workerOptions = {
   }),
   admin,
   machine: machineOption,
-  machineOptions: jsonText({
-    description: "The argument of the state machine's factory, the same on all workers; needs --machine.",
+  machineSettings,
+  packing: jsonText({
+    description: 'For tests: when named logs flush their records, as {"packBytes":4096,"packMillis":200}.',
   }),
   ...httpOptions,
   ...engineOptions,
@@ -236,7 +238,7 @@ export const worker = defineCommand({
 
 /** Checks the options that depend on the state machine, too. */
 async function machineIn(settings: Settings<typeof workerOptions>) {
-  const { resp, machine, machineOptions } = settings;
+  const { resp, machine } = settings;
   if (resp !== undefined && machine !== undefined)
     throw badOption('--resp serves the key-value store; it does not go with --machine');
   checkHttpOptions(settings);
@@ -250,11 +252,11 @@ async function machineIn(settings: Settings<typeof workerOptions>) {
     throw badOption(
       '--redis-users needs --engine: the key-value store has no users, and admits clients by certificate',
     );
-  if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
-  const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
+  if (settings.machineSettings !== undefined && machine === undefined)
+    throw badOption('--machine-settings needs --machine');
   return machine === undefined
     ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
-    : { ...(await machineAt('--machine', machine)), ...factoryArgument };
+    : { ...(await machineAt('--machine', machine)), settings: readSettings(settings.machineSettings) };
 }
 
 /** Serves a worker and its further ports until the process is to end. `launch` finds its cluster; null: told to stop before. */
@@ -296,6 +298,7 @@ export async function runWorker(
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
       retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
       archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
+      packing: settings.packing === undefined ? undefined : JSON.parse(settings.packing),
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
       electionTimeoutMillis: settings.electionTimeoutMillis,

@@ -196,9 +196,20 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   for (const line of describeLinks(status)) print(line);
   for (const line of describeOverrides(status)) print(line);
   for (const line of describeCertificates(status)) print(line);
+  for (const line of describeMachineSettings(status.workers)) print(printable(line));
   for (const { workerId, deploy } of status.workers)
     if (deploy !== null) print(printable(`${workerId} waits to deploy the code ${deploy.wanted.slice(0, 6)}`));
   for (const line of alarmLines(alarms)) print(line);
+}
+
+/** One line for each code that runs with settings. There are two while a worker has not applied a deploy yet. */
+function describeMachineSettings(workers: readonly WorkerStatus[]): Set<string> {
+  const lines = workers
+    .filter(({ machineSettings }) => machineSettings !== undefined)
+    .map(
+      ({ code, machineSettings }) => `the code ${code.slice(0, 6)} has the settings ${JSON.stringify(machineSettings)}`,
+    );
+  return new Set(lines);
 }
 
 export const status = defineCommand({

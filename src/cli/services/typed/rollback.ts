@@ -4,6 +4,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCount, formatCounted } from '../../../base/format.ts';
 import { carryOut, planFor } from '../../../roll-back.ts';
 import { defineCommand, EXIT } from '../../command.ts';
+import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { filePath, text, toggle } from '../../options/options.ts';
 import { accessOptions, cluster, json, machineAt, readContacts, workers } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
@@ -21,6 +22,7 @@ const options = {
   machine: filePath({
     description: 'The old module, if the scribes lack it. It must lie beside the new one on the host of each worker.',
   }),
+  machineSettings,
   cluster,
   workers,
   ...accessOptions,
@@ -43,15 +45,16 @@ export const rollback = defineCommand({
   examples: ['1 --dry-run', '1 --accept-losses'],
   operands: ['to'],
   options,
-  async run({ to, dryRun, acceptLosses, machine, workers: named, json: asJson, ...access }) {
+  async run({ to, dryRun, acceptLosses, machine, machineSettings: given, workers: named, json: asJson, ...access }) {
     const module = machine === undefined ? undefined : (await machineAt('--machine', machine)).module;
+    const source = { module, settings: readSettings(given) };
     const contacts = await readContacts(access, named);
     const show = (report: RollbackReport, done: boolean): number => {
       print(asJson ? valueToJson({ done, ...report }) : describe(done ? 'has gone back' : 'would go back', report));
       return EXIT.done;
     };
     note('trying the old code on a copy of the state');
-    const { plan, isDone } = await planFor(contacts, Number(to), module);
+    const { plan, isDone } = await planFor(contacts, Number(to), source);
     if (isDone || dryRun) return show(plan, isDone);
     if (!acceptLosses && plan.groups.some(({ fate }) => fate !== 'replayed')) {
       show(plan, false);
@@ -59,6 +62,6 @@ export const rollback = defineCommand({
       throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
     }
     note(describe('going back', plan));
-    return show(await carryOut(contacts, plan, module), true);
+    return show(await carryOut(contacts, plan, source), true);
   },
 });

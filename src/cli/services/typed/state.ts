@@ -46,8 +46,9 @@ export async function dryRun(
   machine: string,
   path: string | undefined,
   asJson: boolean,
+  settings: object | undefined,
 ): Promise<number> {
-  const { refusal, ...answers } = await previewSwap(contacts, machine, stateQuery({ path }));
+  const { refusal, ...answers } = await previewSwap(contacts, machine, stateQuery({ path }), settings);
   const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
   if (asJson) print(valueToJson({ ...pages, refusal }));
   else {

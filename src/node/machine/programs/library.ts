@@ -1,18 +1,21 @@
 /** The code that one worker can run. All its threads take their bytes from here, and only by their hash. */
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { encodeSettings } from '../../../base/machine-settings.ts';
 import type { Index, MachineCode, Swap } from '../../../core/types.ts';
 import { bundleModule } from '../bundle.ts';
 import {
   type Bundle,
   describeCode,
-  hashOf,
   hashOfVersion,
   isSameCode,
+  type OfferedCode,
   type Program,
   plainName,
   runtimeOf,
+  settingsTextOf,
   versionOf,
+  withSettings,
 } from '../code.ts';
 
 /** Besides the worker's own. Others can be fetched again. */
@@ -24,6 +27,8 @@ export interface CodeSource {
   readonly version?: number;
   /** The module, if it is bundled already. */
   readonly bundle?: Bundle | undefined;
+  /** Without them, `bundle` keeps the settings that it has. */
+  readonly settings?: object | undefined;
 }
 
 /** `to` applies what `from` has answered before the entry `index`. See `Swap.replays`. */
@@ -57,15 +62,25 @@ export class CodeLibrary {
 
   /** Rejects with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
   static async open(
-    { module, name, version, bundle: given }: CodeSource,
+    { module, name, version, bundle: given, settings }: CodeSource,
     onPath?: (path: string) => void,
   ): Promise<CodeLibrary> {
     const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
+    const settingsText = encodeSettings(settings);
+    if (version !== undefined && settingsText !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', `the state machine "${file}" takes no settings; leave them out`);
     if (version !== undefined)
       return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
-    const bundle = given ?? (await bundleModule(module, onPath));
+    const code = given ?? (await bundleModule(module, onPath));
+    const bundle = settings === undefined ? code : withSettings(code, settingsText);
     const earlier = (await runtimeOf(bundle))?.earlierSeals(bundle.text);
-    return new CodeLibrary({ file, hash: bundle.hash }, module, bundle, earlier?.map(hashOf));
+    const earlierHashes = earlier?.map((text) => withSettings({ ...bundle, text }, bundle.settings).hash);
+    return new CodeLibrary({ file, hash: bundle.hash }, module, bundle, earlierHashes);
+  }
+
+  /** `own`, as an operator's command asks the workers for it. */
+  get offered(): OfferedCode {
+    return { ...this.own, settings: settingsTextOf(this.#program) };
   }
 
   /** Whether `code` is the worker's own, or the same source for an earlier version of its runtime. */
@@ -74,7 +89,7 @@ export class CodeLibrary {
   }
 
   /** Rejects with CODE_MISSING if neither this worker nor the scribes have a bundle that can be trusted. */
-  async programOf(code: MachineCode): Promise<Program> {
+  async programOf(code: OfferedCode): Promise<Program> {
     if (isSameCode(code, this.own)) return this.#program;
     if (versionOf(code) !== null || versionOf(this.own) !== null) {
       const message = `the log is for ${describeCode(code)}, and this worker has ${describeCode(this.own)}`;
@@ -88,13 +103,18 @@ export class CodeLibrary {
   }
 
   /** Code that an operator swaps in is not on the scribes at first: it lies beside the worker's own module. */
-  async #find(code: MachineCode): Promise<Bundle> {
+  async #find(code: OfferedCode): Promise<Bundle> {
     try {
       return await this.fetch(code);
     } catch (error) {
       const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch(() => null);
-      if (beside?.hash !== code.hash) throw error;
-      return beside;
+      // The worker's own code serves too, if only the settings are new.
+      const bundles = [beside, this.#program].filter((one): one is Bundle => one !== null && 'text' in one);
+      const found = bundles
+        .flatMap((one) => [withSettings(one, code.settings), withSettings(one, this.offered.settings)])
+        .find(({ hash }) => hash === code.hash);
+      if (found === undefined) throw error;
+      return found;
     }
   }
 }

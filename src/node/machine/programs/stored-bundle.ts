@@ -2,7 +2,8 @@
  * A bundle as scribes and backups hold it. `bytes` are its JSON. `meta` is 16 bytes of its hash, then its signature as text;
  * without TLS, there is none.
  */
-import { type Bundle, hashOf, type NativePackage } from '../code.ts';
+import { isEncodedSettings } from '../../../base/machine-settings.ts';
+import { type Bundle, type NativePackage, withSettings } from '../code.ts';
 
 export const MAX_BUNDLE_BYTES = 64 * 1024 * 1024;
 const HASH_BYTES = 16;
@@ -12,8 +13,11 @@ export interface StoredBundle {
   readonly bytes: Uint8Array;
 }
 
-export function encodeBundle({ hash, text, map, packages }: Bundle, sign: (bytes: Uint8Array) => string): StoredBundle {
-  const bytes = Buffer.from(JSON.stringify({ text, map, packages }));
+export function encodeBundle(
+  { hash, text, map, packages, settings }: Bundle,
+  sign: (bytes: Uint8Array) => string,
+): StoredBundle {
+  const bytes = Buffer.from(JSON.stringify({ text, map, packages, settings }));
   return { meta: Buffer.concat([Buffer.from(hash, 'hex'), Buffer.from(sign(bytes))]), bytes };
 }
 
@@ -27,11 +31,12 @@ export const signatureOf = ({ meta }: StoredBundle): string => Buffer.from(meta.
 /** Null unless the bytes are a bundle with this hash. Says nothing about who made it. */
 export function decodeBundle({ bytes }: StoredBundle, hash: string): Bundle | null {
   try {
-    const { text, map, packages } = JSON.parse(Buffer.from(bytes).toString());
+    const { text, map, packages, settings } = JSON.parse(Buffer.from(bytes).toString());
     const texts = [text, map, ...packages.flatMap((one: NativePackage) => [one.name, one.version, one.directory])];
-    return texts.every((one) => typeof one === 'string') && hashOf(text) === hash
-      ? { hash, text, map, packages }
-      : null;
+    if (!texts.every((one) => typeof one === 'string')) return null;
+    if (settings !== undefined && !isEncodedSettings(settings)) return null;
+    const bundle = withSettings({ text, map, packages }, settings);
+    return bundle.hash === hash ? bundle : null;
   } catch {
     return null;
   }

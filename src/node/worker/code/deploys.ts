@@ -13,7 +13,7 @@ import type { MachineCode, Swap } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
-import { isSameCode, versionOf } from '../../machine/code.ts';
+import { isSameCode, type OfferedCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
@@ -90,9 +90,9 @@ export class Deploys {
     return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
   }
 
-  async preview({ file, hash }: MachineCode, query: Uint8Array): Promise<SwapPreview> {
+  async preview({ file, hash, settings }: OfferedCode, query: Uint8Array): Promise<SwapPreview> {
     const to = { file, hash };
-    await this.#thread.library.programOf(to);
+    await this.#thread.library.programOf({ ...to, settings });
     return await previewCode(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
   }
 
@@ -102,8 +102,10 @@ export class Deploys {
   }
 
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async swap({ file, hash }: MachineCode, step: SwapStep, condition?: Uint8Array): Promise<void> {
+  async swap({ file, hash, settings }: OfferedCode, step: SwapStep, condition?: Uint8Array): Promise<void> {
     const { code, library } = this.#thread;
+    // The library keeps what it has found, so the steps below need only the hash.
+    await library.programOf({ file, hash, settings });
     if (step === 'try') return await this.#try({ file, hash });
     const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
     const named = [library.own, ...started, ...(code.overrides ?? []), { file: code.file, hash: code.hash }];

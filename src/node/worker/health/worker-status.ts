@@ -37,7 +37,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
     ...current?.jobs?.scribeWatch?.status,
     ...describeMachine(machine, current?.host),
-    ...('options' in machine && machine.options !== undefined && { hasMachineOptions: true }),
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
     ...services,
@@ -100,9 +99,11 @@ export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
 function describeMachine(
   machine: WorkerIncarnationOptions['machine'],
   host: StateHost | undefined,
-): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'engine'> {
+): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'machineSettings' | 'engine'> {
   const code = host?.code.hash ?? '';
   if (isEngine(machine)) return { machine: machine.name, code, startedCode: code, engine: machine.status() };
   const name = host?.machineName ?? machine.name ?? basename(machine.module.pathname);
-  return { machine: name, code, startedCode: machine.library?.own.hash ?? '' };
+  const machineSettings = host?.asThread().settings ?? {};
+  const hasSettings = Object.keys(machineSettings).length > 0;
+  return { machine: name, code, startedCode: machine.library?.own.hash ?? '', ...(hasSettings && { machineSettings }) };
 }

@@ -14,6 +14,13 @@ import { swapCode } from './swap.ts';
 /** One save is several events, and a formatter may write again right after the editor. */
 const SETTLE_MILLIS = 50;
 
+/** Where the settings of the module come from. */
+export interface SettingsSource {
+  /** If they are in a file, that is watched too. */
+  readonly file: string | undefined;
+  read(): object | undefined;
+}
+
 export interface ReloadListener {
   /** All workers run the saved code now. */
   taken(): void;
@@ -70,6 +77,7 @@ export class Reloader {
   readonly #contacts: Contacts;
   readonly #path: string;
   readonly #listener: ReloadListener;
+  readonly #settings: SettingsSource | undefined;
   #watcher: PathWatcher | null = null;
   #isSaved = false;
   #isBusy = false;
@@ -78,7 +86,8 @@ export class Reloader {
   #owesReport = false;
 
   /** Compares at once: the files may have changed while the cluster was down, even back to code that a swap has replaced. */
-  constructor(contacts: Contacts, path: string, listener: ReloadListener) {
+  constructor(contacts: Contacts, path: string, listener: ReloadListener, settings?: SettingsSource) {
+    this.#settings = settings;
     this.#contacts = contacts;
     this.#path = resolve(path);
     this.#listener = listener;
@@ -115,9 +124,11 @@ export class Reloader {
     const watcher = new PathWatcher(() => void this.#saved());
     this.#watcher = watcher;
     watcher.add(this.#path);
-    const { own } = await CodeLibrary.open({ module: pathToFileURL(this.#path) }, (path) => watcher.add(path));
-    const isNew = (await findLeader(this.#contacts)).status.code !== own.hash;
-    if (isNew) await swapCode(this.#contacts, own);
+    if (this.#settings?.file !== undefined) watcher.add(resolve(this.#settings.file));
+    const source = { module: pathToFileURL(this.#path), settings: this.#settings?.read() };
+    const { offered } = await CodeLibrary.open(source, (path) => watcher.add(path));
+    const isNew = (await findLeader(this.#contacts)).status.code !== offered.hash;
+    if (isNew) await swapCode(this.#contacts, offered);
     this.#owesReport ||= isNew;
     // After another save, what serves may not be what is saved.
     if (this.#isSaved || !this.#owesReport) return;

@@ -2,9 +2,9 @@
 import { pathToFileURL } from 'node:url';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { MachineCode } from '../../../core/types.ts';
 import { connectTo } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
+import type { OfferedCode } from '../../../node/machine/code.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
 import { encodeRequest, type SwapPreview, type SwapStep } from '../../../wire/client-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -22,21 +22,31 @@ const POLL_MILLIS = 200;
  * server's refusal, with CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the
  * outcome is `unknown`, the `code` in the status of the workers tells it.
  */
-export async function swapMachine(contacts: Contacts, path: string, replays = false): Promise<Snapshot> {
-  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
-  return await swapCode(contacts, own, replays);
+export async function swapMachine(
+  contacts: Contacts,
+  path: string,
+  replays = false,
+  settings?: object,
+): Promise<Snapshot> {
+  const { offered } = await CodeLibrary.open({ module: pathToFileURL(path), settings });
+  return await swapCode(contacts, offered, replays);
 }
 
 /** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
-export async function previewSwap(contacts: Contacts, path: string, query: Uint8Array): Promise<SwapPreview> {
-  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
-  return await previewAt((await findLeader(contacts)).address, contacts, own, query);
+export async function previewSwap(
+  contacts: Contacts,
+  path: string,
+  query: Uint8Array,
+  settings?: object,
+): Promise<SwapPreview> {
+  const { offered } = await CodeLibrary.open({ module: pathToFileURL(path), settings });
+  return await previewAt((await findLeader(contacts)).address, contacts, offered, query);
 }
 
 export async function previewAt(
   address: string,
   access: Access,
-  code: MachineCode,
+  code: OfferedCode,
   query: Uint8Array,
 ): Promise<SwapPreview> {
   const preview = await ask(address, access, code, 'try', query);
@@ -47,7 +57,7 @@ export async function previewAt(
 }
 
 /** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
-export async function swapCode(contacts: Contacts, code: MachineCode, replays = false): Promise<Snapshot> {
+export async function swapCode(contacts: Contacts, code: OfferedCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   if (replays) await replay(leader.address, contacts, code);
   else {
@@ -62,7 +72,7 @@ export async function swapCode(contacts: Contacts, code: MachineCode, replays = 
  * Like `swapCode`, for code that the usual trial would refuse: it is ordered if it answers the query `condition` on the last state
  * without throwing. Each other worker must first load it, since one that cannot would stop at the order.
  */
-export async function swapCodeIf(contacts: Contacts, code: MachineCode, condition: Uint8Array): Promise<Snapshot> {
+export async function swapCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   for (const { address } of leader.status.workers) await previewAt(address, contacts, code, condition);
   await ask(leader.address, contacts, code, 'order', condition);
@@ -70,7 +80,7 @@ export async function swapCodeIf(contacts: Contacts, code: MachineCode, conditio
 }
 
 /** The order restarts all workers, so the leader cannot answer. They need about as long as its trial did. */
-async function replay(address: string, contacts: Contacts, code: MachineCode): Promise<void> {
+async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();
   await ask(address, contacts, code, 'replay').catch(async (error: unknown) => {
     if (!isScriptoriumError(error) || error.outcome !== 'unknown') throw error;
@@ -83,7 +93,7 @@ async function replay(address: string, contacts: Contacts, code: MachineCode): P
 }
 
 /** Workers that start from this snapshot need only the new module. */
-async function snapshotOf(code: MachineCode, contacts: Contacts, heartbeatMillis: number): Promise<Snapshot> {
+async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis: number): Promise<Snapshot> {
   let reason = 'the snapshots were begun before';
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     try {
@@ -101,14 +111,18 @@ async function snapshotOf(code: MachineCode, contacts: Contacts, heartbeatMillis
 async function ask(
   address: string,
   access: Access,
-  code: MachineCode,
+  code: OfferedCode,
   step: SwapStep,
   query?: Uint8Array,
 ): Promise<SwapPreview | undefined> {
+  const optional =
+    code.settings === undefined
+      ? query && { query }
+      : { query: query ?? new Uint8Array(0), settings: Buffer.from(code.settings) };
   const worker = await connectTo(address, access);
   try {
     const answer = await worker
-      .request((request) => encodeRequest({ kind: 'swap', request, step, code, ...(query && { query }) }))
+      .request((request) => encodeRequest({ kind: 'swap', request, step, code, ...optional }))
       .catch((cause: unknown) => {
         if (step !== 'try' || !isScriptoriumError(cause) || cause.code !== 'CONNECTION_LOST') throw cause;
         const message = `the worker at ${address} was lost while it tried ${code.file}; nothing has changed, so try again`;

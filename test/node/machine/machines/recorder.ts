@@ -46,7 +46,7 @@ function misbehave(word: string, rest: string): unknown {
   }
 }
 
-export default function createRecorder(options: unknown): StateMachine {
+export default function createRecorder({ prefix }: { readonly prefix?: string }): StateMachine {
   const remembered: string[] = [];
   const isMisbehaviour = (word: string): boolean =>
     /^(throw.*|loop|exit|late|promise|out-of-memory|return)$/.test(word);
@@ -57,7 +57,7 @@ export default function createRecorder(options: unknown): StateMachine {
       const [word = '', rest = ''] = text.split(' ');
       if (isMisbehaviour(word)) return misbehave(word, rest) as Uint8Array | undefined;
       remembered.push(`${index}/${term}/${timestampMillis}:${text}`);
-      return Buffer.from(`${options}${index}`);
+      return Buffer.from(`${prefix}${index}`);
     },
     read(query: Uint8Array): Uint8Array {
       const [word = '', rest = ''] = Buffer.from(query).toString().split(' ');

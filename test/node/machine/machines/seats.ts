@@ -13,13 +13,18 @@ export interface SeatsOptions {
   readonly accent?: string;
 }
 
-export default function createSeats({
-  flaw,
-  shows,
-  accent = '',
-  diesOfEmptyQuery,
-  refusesEmptyQuery,
-}: SeatsOptions = {}): StateMachine {
+/**
+ * The flaws belong to one worker, as those of a faulty host do. Settings would be the same on all workers, so a test hides the
+ * flaws in the flags of the worker's threads. No package has such a condition, so the flag has no other effect.
+ */
+const FLAG = '--conditions=seats:';
+export const flagsFor = (options: SeatsOptions): string[] => [FLAG + JSON.stringify(options)];
+
+export default function createSeats(): StateMachine {
+  const options: SeatsOptions = JSON.parse(
+    process.execArgv.find((flag) => flag.startsWith(FLAG))?.slice(FLAG.length) ?? '{}',
+  );
+  const { flaw, shows, accent = '', diesOfEmptyQuery, refusesEmptyQuery } = options;
   let sold = new Set<string>();
   const shown = (way: SeatsOptions['shows'], text: string): string => ((shows ?? way) === way ? text : '');
   return {

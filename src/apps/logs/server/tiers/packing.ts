@@ -13,9 +13,8 @@ export interface Packing {
 
 const DEFAULT_PACKING: Packing = { packBytes: 8 * 1024 * 1024, packMillis: 10_000 };
 
-/** From `packing` in the options of a state machine, which are the user's and may be anything. */
-export function packingOf(options: unknown): Packing {
-  const given = (options as { readonly packing?: Partial<Packing> } | null | undefined)?.packing;
+/** From a worker's option `packing`. A value that is missing or out of range gets its default. */
+export function packingOf(given: Partial<Packing> | undefined): Packing {
   const settingOf = (key: keyof Packing, max: number): number => {
     const value = given?.[key] ?? 0;
     return Number.isInteger(value) && value > 0 && value <= max ? value : DEFAULT_PACKING[key];

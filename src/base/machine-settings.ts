@@ -1,0 +1,82 @@
+/**
+ * The settings of a state machine, such as a price or a limit, as the text that is stored with its code.
+ *
+ * A state machine must answer alike on every worker and in every replay, so it cannot read values from its host. Its settings
+ * are therefore a part of its code's identity, and workers compare that identity by a hash. Two programs that mean the same
+ * settings must come to the same hash, or each restart would be a deploy. This file gives settings their one spelling: JSON
+ * without white space, with the keys of each object in order. It refuses every value that JSON would change or lose.
+ */
+import { ScriptoriumError } from './errors.ts';
+
+/**
+ * The settings of a state machine: an object of strings, finite numbers, booleans, `null`, arrays and further objects.
+ * A field that is `undefined` counts as absent. As JSON they have at most 16 KiB. They are stored with the log, so they must
+ * hold no secret.
+ */
+export type MachineSettings = Readonly<Record<string, unknown>>;
+
+/** Each status of a worker carries the settings, and workers ask each other for their status all the time. */
+export const MAX_SETTINGS_BYTES = 16 * 1024;
+const MAX_DEPTH = 32;
+const NONE = '{}';
+
+/**
+ * Returns the one text that stands for these settings, or undefined if there are none or they are empty. Throws BAD_OPTION with
+ * the path of a value that is not allowed. `name` begins that path.
+ */
+export function encodeSettings(settings: unknown, name = 'settings'): string | undefined {
+  if (settings === undefined) return undefined;
+  if (!isPlainObject(settings)) refuse(`${name} must be a plain object, such as { priceCents: 500 }`);
+  let charactersLeft = MAX_SETTINGS_BYTES;
+  const tooLarge = (): never =>
+    refuse(`${name} may have at most ${MAX_SETTINGS_BYTES} bytes as JSON; keep larger tables in the state`);
+  const write = (value: unknown, path: string, depth: number): string => {
+    // Every value takes at least one character, so this ends the walk early through an object that is far too large.
+    if (--charactersLeft < 0) tooLarge();
+    if (isScalar(value)) return JSON.stringify(value);
+    if (depth === MAX_DEPTH) refuse(`${path} is nested more than ${MAX_DEPTH} levels deep, or contains itself`);
+    if (Array.isArray(value)) return `[${Array.from(value, (item, at) => write(item, `${path}[${at}]`, depth + 1))}]`;
+    if (!isPlainObject(value))
+      refuse(`${path} is ${describe(value)}; use strings, finite numbers, booleans, null, arrays and plain objects`);
+    const fields = Object.keys(value)
+      .filter((key) => value[key] !== undefined)
+      .sort()
+      .map((key) => `${JSON.stringify(key)}:${write(value[key], `${path}.${key}`, depth + 1)}`);
+    return `{${fields}}`;
+  };
+  const text = write(settings, name, 0);
+  if (Buffer.byteLength(text) > MAX_SETTINGS_BYTES) tooLarge();
+  return text === NONE ? undefined : text;
+}
+
+/** Returns a new copy of the settings that `encodeSettings` has written. It is frozen at every level. */
+export const decodeSettings = (text: string | undefined): MachineSettings =>
+  JSON.parse(text ?? NONE, (_key, value) => Object.freeze(value));
+
+/** Whether `encodeSettings` could have written this. Ask it of everything that comes from a peer, a client or a disk. */
+export function isEncodedSettings(text: unknown): text is string {
+  try {
+    return typeof text === 'string' && text.length <= MAX_SETTINGS_BYTES && encodeSettings(JSON.parse(text)) === text;
+  } catch {
+    return false;
+  }
+}
+
+const isScalar = (value: unknown): boolean =>
+  value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+
+/** A test runner may have its own `Object.prototype`, so the prototype is known by having no prototype itself. */
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function describe(value: unknown): string {
+  if (value === undefined || typeof value === 'number') return String(value);
+  return typeof value === 'object' ? `an instance of ${value?.constructor?.name ?? 'a class'}` : `a ${typeof value}`;
+}
+
+function refuse(message: string): never {
+  throw new ScriptoriumError('BAD_OPTION', message);
+}
