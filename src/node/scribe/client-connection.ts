@@ -19,10 +19,8 @@ import type { BlobService } from './blobs/service.ts';
 /** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
-export interface ScribeBackend {
-  /** Serves this link alone. */
-  readonly blobs: Pick<BlobService, 'call' | 'close'>;
-  status(): object;
+/** The requests that a scribe's host answers, because they concern the disk and the process. */
+export interface DiskRequests {
   usage(): Usage;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
@@ -30,6 +28,12 @@ export interface ScribeBackend {
   override(settings: Settings, leaseMillis: number): Settings;
   /** See `SettingsLease.keep`. */
   keepSettings(settings: Settings): Settings;
+}
+
+export interface ScribeBackend extends DiskRequests {
+  /** Serves this link alone. */
+  readonly blobs: Pick<BlobService, 'call' | 'close'>;
+  status(): object;
 }
 
 export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {

@@ -1,11 +1,21 @@
-/** Stores the log of one scribe in a journal on disk. The simulator replaces this store with a simulated disk. */
+/**
+ * Stores one log of a scribe in the journal. A journal can hold several logs, and tells them apart by a number. A
+ * `JournalStore` is the only part of a log that uses this number: the driver, the blob store and retention all reach the
+ * journal through it. The simulator of the protocol replaces this store with a simulated disk.
+ */
 
-import type { NativeLink } from '../../base/addon/addon.ts';
+import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { FastPathGrant, FastPathProgress, Persist, ReadLog, ScribeStart } from '../../core/effects.ts';
-import { type Batch, type FoundConfiguration, type Index, lastIndex, type SnapshotBase } from '../../core/types.ts';
-import type { Journal } from '../../storage/journal.ts';
-import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
+import {
+  type Batch,
+  type EntryId,
+  type FoundConfiguration,
+  type Index,
+  lastIndex,
+  type SnapshotBase,
+} from '../../core/types.ts';
+import type { Journal, SublogState } from '../../storage/journal.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
 import type { FreeSpace } from './space-queue.ts';
 
@@ -31,6 +41,28 @@ export interface LogStore extends FreeSpace {
   /** The log entries that cannot be read from the disk now (R29). */
   damage(): readonly IndexRange[];
 }
+
+/** The calls of a journal that a log may make. The others affect all logs on the disk, and are left to the journal's owner. */
+export type SharedJournal = Pick<
+  Journal,
+  | 'identity'
+  | 'sublog'
+  | 'append'
+  | 'saveHardState'
+  | 'saveCommitHint'
+  | 'truncateSuffix'
+  | 'truncatePrefix'
+  | 'repair'
+  | 'read'
+  | 'readStubs'
+  | 'findBulk'
+  | 'damage'
+  | 'admits'
+  | 'stats'
+  | 'grantFastPath'
+  | 'renewFastPath'
+  | 'revokeFastPath'
+>;
 
 const MIN_STEP_BYTES = 4096;
 const MARKS = 1024;
@@ -108,12 +140,35 @@ export class JournalStore implements LogStore {
   headroomBytes = 0;
   /** The record that has last moved the start of the log. */
   startTicket = 0;
-  readonly #journal: Journal;
+  readonly #journal: SharedJournal;
+  readonly #sublog: number;
 
-  constructor(journal: Journal) {
-    const { logStart, tail, bytes } = journal.sublog(CLUSTER_SUBLOG);
+  /** `sublog` is the number of the log in the journal. */
+  constructor(journal: SharedJournal, sublog: number) {
     this.#journal = journal;
+    this.#sublog = sublog;
+    const { logStart, tail, bytes } = this.state();
     this.sizes = new LogSizes(logStart.index, tail.index, bytes);
+  }
+
+  /** What the journal has of this log, including records that are not durable yet. */
+  state(): SublogState {
+    return this.#journal.sublog(this.#sublog);
+  }
+
+  /**
+   * Reads the state with which the protocol starts. `snapshot` is the one after which the log begins, if there is one.
+   * The configurations tell whether the scribe is a member (R26).
+   */
+  async recover(snapshot: SnapshotBase | null): Promise<ScribeStart> {
+    const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = this.state();
+    const found: FoundConfiguration[] = [];
+    for (const index of configurations) {
+      const term = termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 0;
+      found.push({ id: { index, term }, configuration: await this.#readConfiguration(index) });
+    }
+    const { scribeId, storageUuid } = this.#journal.identity;
+    return { scribeId, storageUuid, snapshot, hardState, logStart, tail, termRuns, commit, configurations: found };
   }
 
   write(persist: Persist): number {
@@ -132,13 +187,13 @@ export class JournalStore implements LogStore {
       case 'append':
         return this.#journal.append(persist.batch.bytes);
       case 'hardState':
-        return this.#journal.saveHardState(CLUSTER_SUBLOG, persist.hardState);
+        return this.#journal.saveHardState(this.#sublog, persist.hardState);
       case 'truncateSuffix':
-        return this.#journal.truncateSuffix(CLUSTER_SUBLOG, persist.from);
+        return this.#journal.truncateSuffix(this.#sublog, persist.from);
       case 'truncatePrefix':
-        return this.#journal.truncatePrefix(CLUSTER_SUBLOG, persist.through.index, persist.through.term);
+        return this.#journal.truncatePrefix(this.#sublog, persist.through.index, persist.through.term);
       case 'commitHint':
-        return this.#journal.saveCommitHint(CLUSTER_SUBLOG, persist.commit);
+        return this.#journal.saveCommitHint(this.#sublog, persist.commit);
     }
   }
 
@@ -165,17 +220,33 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    const firstBulk = (after: number): number => this.#journal.findBulk(CLUSTER_SUBLOG, after + 1, to)?.index ?? to + 1;
+    const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;
-    this.#journal[asStubs ? 'readStubs' : 'read'](CLUSTER_SUBLOG, from, maxBytes).then(
+    const reading = asStubs ? this.readStubs(from, maxBytes) : this.readBytes(from, maxBytes);
+    reading.then(
       (bytes) => done(decodeBatches(bytes).filter((batch) => batch.firstIndex + batch.count - 1 <= last)),
       () => done([]),
     );
   }
 
+  /** See `Journal.read`. */
+  readBytes(from: Index, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return this.#journal.read(this.#sublog, from, maxBytes, memory);
+  }
+
+  /** See `Journal.readStubs`. */
+  readStubs(from: Index, maxBytes: number): Promise<Uint8Array> {
+    return this.#journal.readStubs(this.#sublog, from, maxBytes);
+  }
+
+  /** See `Journal.findBulk`. */
+  findBulk(from: Index, to: Index): BatchLocation | undefined {
+    return this.#journal.findBulk(this.#sublog, from, to);
+  }
+
   damage(): readonly IndexRange[] {
-    return this.#journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
+    return this.#journal.damage().filter(({ sublog }) => sublog === this.#sublog);
   }
 
   admits(batches: number, bytes: number): boolean {
@@ -185,32 +256,24 @@ export class JournalStore implements LogStore {
   stats(): { readonly noSpace: boolean } {
     return this.#journal.stats();
   }
-}
 
-/** Reads a scribe's state from its journal at startup. The configurations tell whether the scribe is a member (R26). */
-export async function recoverLog(journal: Journal, snapshot: SnapshotBase | null): Promise<ScribeStart> {
-  const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = journal.sublog(CLUSTER_SUBLOG);
-  const found: FoundConfiguration[] = [];
-  for (const index of configurations) {
-    const term = termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 0;
-    found.push({ id: { index, term }, configuration: await readConfiguration(journal, index) });
-  }
-  const { scribeId, storageUuid } = journal.identity;
-  return { scribeId, storageUuid, snapshot, hardState, logStart, tail, termRuns, commit, configurations: found };
-}
-
-/** Read a cluster configuration from the log. Returns null if it is damaged: another scribe then sends a copy (R29). */
-async function readConfiguration(journal: Journal, index: Index): Promise<FoundConfiguration['configuration']> {
-  try {
-    const [batch] = decodeBatches(await journal.read(CLUSTER_SUBLOG, index, 1));
-    return batch?.configuration ?? null;
-  } catch (error) {
-    // The journal has verified the checksum, so these bytes are what was written.
-    if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
-      const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
-      throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });
+  /** Reads a configuration from the log. Returns null if it is damaged: another scribe then sends a copy (R29). */
+  async #readConfiguration(index: Index): Promise<FoundConfiguration['configuration']> {
+    try {
+      const [batch] = decodeBatches(await this.readBytes(index, 1));
+      return batch?.configuration ?? null;
+    } catch (error) {
+      // The journal has verified the checksum, so these bytes are what was written.
+      if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
+        const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
+        throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });
+      }
+      if (!this.damage().some(({ from, to }) => from <= index && index <= to)) throw error;
+      return null;
     }
-    if (!new JournalStore(journal).damage().some(({ from, to }) => from <= index && index <= to)) throw error;
-    return null;
   }
 }
+
+/** True if the log has this entry, with this term. */
+export const reaches = ({ tail, termRuns }: SublogState, { index, term }: EntryId): boolean =>
+  index <= tail.index && termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term === term;

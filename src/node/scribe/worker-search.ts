@@ -19,7 +19,7 @@ export interface Searching {
   readonly access: Access;
   readonly storageUuid: StorageUuid;
   /** `host:port` at which this scribe can be reached now. */
-  readonly address: string;
+  address(): string;
   configuration(): LoggedConfiguration;
   isLed(): boolean;
   workers(): readonly WorkerIdentity[];
@@ -31,7 +31,7 @@ export interface Searching {
 export class WorkerSearch {
   readonly #searching: Searching;
   readonly #peers: Peers;
-  #cancel: () => void;
+  #cancel = (): void => {};
   #failedSearches = 0;
   #calls = false;
   #stopped = false;
@@ -39,6 +39,10 @@ export class WorkerSearch {
   constructor(searching: Searching) {
     this.#searching = searching;
     this.#peers = new Peers(searching.access);
+  }
+
+  /** Call this once the scribe listens. Only then does it know whether it has moved. */
+  start(): void {
     this.#cancel = this.#later();
   }
 
@@ -57,7 +61,8 @@ export class WorkerSearch {
   }
 
   async #poll(): Promise<void> {
-    const { storageUuid, address, known } = this.#searching;
+    const { storageUuid, known } = this.#searching;
+    const address = this.#searching.address();
     const members = membersOf(this.#searching.configuration().configuration);
     const hasMoved = members.some((member) => member.storageUuid === storageUuid && member.address !== address);
     const isLed = this.#searching.isLed();

@@ -11,9 +11,10 @@ import type { Index, ScribeMember } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
 import { foreignClusterIn } from '../../net/tls/explain.ts';
-import { recoverLog } from '../../node/scribe/log-store.ts';
+import { JournalStore } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
+import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
 import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
 import { HEX_128 } from '../../wire/fields.ts';
@@ -68,7 +69,7 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
   if (offline === null) return null;
   try {
     if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
-    const { configurations, logStart, tail } = await recoverLog(offline.journal, null);
+    const { configurations, logStart, tail } = await new JournalStore(offline.journal, CLUSTER_SUBLOG).recover(null);
     const newest = configurations.at(-1) ?? (await offline.objects()).atStart(logStart.index)?.configuration;
     const members = newest?.configuration ? membersOf(newest.configuration) : [];
     return { ...offline.journal.identity, members, lastIndex: tail.index };

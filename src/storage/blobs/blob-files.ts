@@ -72,6 +72,21 @@ class Copy {
 /** Gives the blocks that were written their name, in place of any earlier copy. */
 export type Finish = (id: BlobId) => Promise<void>;
 
+/**
+ * What exists once on a disk that has blobs. Above all there must be only one `KeptSegments`: it deletes each kept segment
+ * in which it knows of no pack, so a second one would delete the data of the first. Making this touches no file.
+ */
+export class BlobDisk {
+  readonly folder: BlobFolder;
+  readonly openFiles = new OpenFiles();
+  readonly kept: KeptSegments;
+
+  constructor(directory: string, clusterId: string) {
+    this.folder = new BlobFolder(directory, clusterId);
+    this.kept = new KeptSegments(this.folder, this.openFiles);
+  }
+}
+
 /** Writes reject with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
 export class BlobFiles {
   readonly folder: BlobFolder;
@@ -81,19 +96,25 @@ export class BlobFiles {
   /** Called when a copy is first found damaged. */
   onDamage: (id: BlobId, why: string) => void = () => {};
   readonly #copies = new Map<BlobId, Copy>();
-  readonly #open = new OpenFiles();
+  readonly #open: OpenFiles;
   /** Node.js has four threads for files, and each read may need a descriptor. */
   readonly #reading = new Semaphore(8);
   readonly #renaming = new Map<BlobId, Promise<void>>();
 
-  private constructor(directory: string, clusterId: string) {
-    this.folder = new BlobFolder(directory, clusterId);
-    this.kept = new KeptSegments(this.folder, this.#open);
+  private constructor({ folder, kept, openFiles }: BlobDisk) {
+    this.folder = folder;
+    this.kept = kept;
+    this.#open = openFiles;
+  }
+
+  /** Like `openOn`, for a caller that needs nothing else of the disk. */
+  static open(directory: string, clusterId: string): Promise<BlobFiles> {
+    return BlobFiles.openOn(new BlobDisk(directory, clusterId));
   }
 
   /** Changes nothing on the disk. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
-  static async open(directory: string, clusterId: string): Promise<BlobFiles> {
-    const files = new BlobFiles(directory, clusterId);
+  static async openOn(disk: BlobDisk): Promise<BlobFiles> {
+    const files = new BlobFiles(disk);
     await files.#load().catch((cause: unknown) => Promise.reject(cannotRead(files.folder.pathOf(), cause)));
     return files;
   }

@@ -5,6 +5,7 @@ import { it } from 'node:test';
 import { keepSettings, overrideSettings } from '../../../src/net/rpc/settings.ts';
 import { ANYBODY, probeDiskOf } from '../../../src/net/rpc/status-queries.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { startRig } from '../../harness/cluster.ts';
 import { ask, seatCluster, sell } from '../../node/worker/seat-cluster.ts';
 
 const LONG = 30_000;
@@ -73,8 +74,8 @@ it('what a server keeps outlasts a lease, adds up, and can be dropped', async (c
 });
 
 it('a scribe probes its disk, and leaves nothing on it', async (context) => {
-  const { scribe } = await seatCluster(context);
-  const { rows } = await probeDiskOf(scribe.address, ANYBODY);
+  const rig = await startRig(context);
+  const { rows } = await probeDiskOf(rig.scribes[0]!.address, ANYBODY);
   assert.ok(rows.some(({ failure, writesPerSecond }) => failure === null && writesPerSecond > 0));
-  assert.ok(!readdirSync(scribe.metrics.directory).includes('probe-disk'));
+  assert.ok(!readdirSync(rig.pathOf('s0')).includes('probe-disk'));
 });

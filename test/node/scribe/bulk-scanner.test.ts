@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { BulkScanner } from '../../../src/node/scribe/blobs/bulk-scanner.ts';
+import { JournalStore } from '../../../src/node/scribe/log-store.ts';
 import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
 import { BULK_HEADROOM_BYTES, encodeBulkInPlace, STUB_BYTES } from '../../../src/wire/batch/batch.ts';
 import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../src/wire/blob.ts';
@@ -30,7 +31,7 @@ async function threeBodies(context: TestContext) {
   const open = () => BlobFiles.open(directory, IDENTITY.clusterId);
   const files = await open();
   const scanner = new BulkScanner({
-    journal,
+    entries: new JournalStore(journal, 0),
     files,
     reached: () => 3,
     has: () => true,

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c, type NativeLink } from '../../../src/base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
-import type { FastPathGrant, Persist, ScribeEvent } from '../../../src/core/effects.ts';
+import type { FastPathGrant, Persist, ScribeEvent, ScribeStart } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, lastIndex } from '../../../src/core/types.ts';
 import { ScribeDriver } from '../../../src/node/scribe/driver.ts';
-import { JournalStore, recoverLog } from '../../../src/node/scribe/log-store.ts';
+import { JournalStore } from '../../../src/node/scribe/log-store.ts';
 import type { Journal } from '../../../src/storage/journal.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
@@ -43,12 +43,7 @@ class Scribe {
   #leader: PeerKey | null = null;
   #said: unknown[] = [];
 
-  constructor(
-    journal: Journal,
-    start: Awaited<ReturnType<typeof recoverLog>>,
-    clock: ManualClock,
-    hasFastPath: boolean,
-  ) {
+  constructor(journal: Journal, start: ScribeStart, clock: ManualClock, hasFastPath: boolean) {
     const reply = (to: PeerKey, frame: Uint8Array): boolean => this.#said.push([to, decodeMessage(frame)]) > 0;
     const fastPath = new SteppedFastPath(() => clock.now());
     const effects: FastPathEffects = {
@@ -71,7 +66,7 @@ class Scribe {
       renewFastPath: (validMillis: number) => fastPath.renew(validMillis, 0),
       revokeFastPath: () => fastPath.revoke(),
     });
-    this.store = new Store(journal);
+    this.store = new Store(journal, 0);
     const linkTo = (leader: PeerKey): NativeLink => {
       this.#leader = leader;
       return {} as NativeLink;
@@ -94,7 +89,7 @@ class Scribe {
     const members = { scribes: [{ scribeId, storageUuid, address: 's:1' }] };
     const genesis = [encodeConfigurationBatch({ term: 1, firstIndex: 1, timestampMillis: 0 }, members).bytes];
     const { journal } = await freshJournal(temporaryDirectory(), { genesis, hardState: { sublog: 0, term: 1 } });
-    return new Scribe(journal, await recoverLog(journal, null), clock, hasFastPath);
+    return new Scribe(journal, await new JournalStore(journal, 0).recover(null), clock, hasFastPath);
   }
 
   receive(from: PeerKey, frame: Uint8Array): void {

@@ -58,7 +58,7 @@ function print(): Promise<string> {
       ...comparisonMetrics({ comparisons: 1, differences: 0 }),
     ],
   );
-  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
+  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics(new ManualClock(), silentLogger), null);
   return expositionOf(merged(processMetrics(), worker, scribe));
 }
 

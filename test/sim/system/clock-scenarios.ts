@@ -237,7 +237,7 @@ export const CLOCK_MUTANTS: readonly SystemMutant[] = [
     scenario: 'clocks',
     caughtBy: 'log-time-behind',
     seed: 1,
-    patches: [{ file: 'node/scribe/node.js', find: 'timeSignal?.tell(from)', replace: 'void 0' }],
+    patches: [{ file: 'node/scribe/log.js', find: 'this.#timeSignal.tell(from)', replace: 'void 0' }],
   },
   {
     name: 'a scribe does not notice that its clock was set',

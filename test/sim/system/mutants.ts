@@ -328,7 +328,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 3,
     patches: [
       {
-        file: 'node/scribe/node.js',
+        file: 'node/scribe/retention/archive-mark.js',
         find: 'this.#report.index : 0',
         replace: 'this.#report.index : Infinity',
       },

@@ -10,10 +10,9 @@ import type { Batch, EntryId, Index } from '../../../core/types.ts';
 import { isCorrupt } from '../../../net/rpc/blobs.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { Run } from '../../../storage/blobs/kept-segments.ts';
-import type { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { decodeBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
 import { blocksIn } from '../../../wire/blob.ts';
+import type { JournalStore } from '../log-store.ts';
 
 /** How long a request waits for a log that lags. */
 const LAG_MILLIS = 2000;
@@ -21,7 +20,7 @@ const LAG_MILLIS = 2000;
 const REPAIR_MILLIS = 30_000;
 
 export interface ScannerOptions {
-  readonly journal: Journal;
+  readonly entries: JournalStore;
   readonly files: BlobFiles;
   /** The last entry that is both on this disk and known to be committed. */
   reached(): Index;
@@ -133,7 +132,7 @@ export class BulkScanner {
   }
 
   #next(after: Index, through: Index) {
-    return after < through ? this.#options.journal.findBulk(CLUSTER_SUBLOG, after + 1, through) : undefined;
+    return after < through ? this.#options.entries.findBulk(after + 1, through) : undefined;
   }
 
   async #scan(through: Index): Promise<void> {
@@ -148,8 +147,8 @@ export class BulkScanner {
   }
 
   async #take(index: Index): Promise<void> {
-    const { journal, files, wants, planned } = this.#options;
-    const bulk = await bulkAt(journal, index);
+    const { entries, files, wants, planned } = this.#options;
+    const bulk = await bulkAt(entries, index);
     if (bulk !== 'damaged') this.#damaged.delete(index);
     else if (!this.#damaged.has(index)) this.#damaged.set(index, systemClock.now());
     if (typeof bulk === 'string') return;
@@ -166,12 +165,12 @@ export class BulkScanner {
 
 /** Reads the stub of the bulk batch at this index, and tells where its content lies. */
 export async function bulkAt(
-  journal: Journal,
+  entries: JournalStore,
   index: Index,
 ): Promise<(Batch & { readonly run: Run }) | 'damaged' | 'gone'> {
-  const find = () => journal.findBulk(CLUSTER_SUBLOG, index, index);
+  const find = () => entries.findBulk(index, index);
   try {
-    const stub = decodeBatch(await journal.readStubs(CLUSTER_SUBLOG, index, 1));
+    const stub = decodeBatch(await entries.readStubs(index, 1));
     const [{ pack, offset, length }, { segment, position }] = [stub.place!, find()!];
     return {
       run: { pack, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },

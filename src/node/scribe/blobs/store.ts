@@ -8,7 +8,6 @@ import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import type { IncompleteObject, ScribeStatus } from '../../../net/status/status.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import type { ArchiveReport } from '../../../wire/blob-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Holds } from '../retention/holds.ts';
@@ -30,7 +29,7 @@ export interface BlobStoreOptions
   extends RepairOptions,
     Omit<KeeperOptions, 'files' | 'checkMember'>,
     Omit<ObjectKeeperOptions, 'checkMember'>,
-    Pick<ScannerOptions, 'journal' | 'has'> {
+    Pick<ScannerOptions, 'entries' | 'has'> {
   readonly holds: Holds;
   readonly archive: Unarchived & { hear(report: ArchiveReport): void };
   damaged(): void;
@@ -51,7 +50,7 @@ export class BlobStore {
   #compacting: Promise<void> = Promise.resolve();
 
   constructor(options: BlobStoreOptions) {
-    const { labels, journal, log, alarms } = options;
+    const { labels, entries, log, alarms } = options;
     const { files } = labels;
     const checkMember = (): void => {
       if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
@@ -63,7 +62,7 @@ export class BlobStore {
     // The packs that a waiting plan reads are not deleted yet.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
     this.packs = new PackKeeper({ ...options, files, checkMember, reached });
-    this.assembler = new PackAssembler(this.packs, (...wanted) => journal.read(CLUSTER_SUBLOG, ...wanted), this.missed);
+    this.assembler = new PackAssembler(this.packs, (...wanted) => entries.readBytes(...wanted), this.missed);
     this.scanner = new BulkScanner({
       ...options,
       files,

@@ -3,17 +3,15 @@
  * disk the log must leave. It never drops an entry unless a whole, proven snapshot on the same disk covers it (R24).
  */
 import type { Clock } from '../../../base/clock.ts';
-import type { EntryId, Index } from '../../../core/types.ts';
+import type { Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { ObjectStore, ProvenSnapshot } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
-import type { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_SUBLOG, type SublogState } from '../../../storage/journal-types.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import type { BlobStore } from '../blobs/store.ts';
+import type { DiskBudget, DiskSpace } from '../disk-budget.ts';
 import type { ScribeDriver } from '../driver.ts';
-import type { JournalStore } from '../log-store.ts';
-import type { ScribeMetrics } from '../metrics.ts';
+import { type JournalStore, reaches } from '../log-store.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
 
@@ -26,11 +24,10 @@ const MAX_COUNTED_BYTES = 64 * 1024;
 const PLAN_MILLIS = 100;
 
 export interface LogStartParts {
-  readonly journal: Journal;
   readonly log: JournalStore;
   readonly store: ObjectStore;
   readonly driver: ScribeDriver;
-  readonly metrics: ScribeMetrics;
+  readonly budget: DiskBudget;
   readonly holds: Holds;
   readonly archive: Unarchived;
   readonly clock: Pick<Clock, 'now'>;
@@ -50,12 +47,7 @@ const MIN_LOG_SEGMENTS = 1 / 8;
 /** The next snapshot is expected to be larger than the last by this part of the log since. */
 const GROWTH = 1 / 4;
 
-interface DiskFacts {
-  /** Free space in the file system, in the reserve and in the journal's free segments; infinite if it is not known. */
-  readonly freeBytes: number;
-  readonly segmentBytes: number;
-  /** True if the journal has failed to get another segment. */
-  readonly isFull: boolean;
+interface DiskFacts extends DiskSpace {
   /** Size of the newest snapshot, and of the log after it. */
   readonly snapshotBytes: number;
   readonly logBytes: number;
@@ -108,7 +100,7 @@ export class LogStart {
 
   constructor(parts: LogStartParts) {
     this.#parts = parts;
-    this.#segmentBytes = parts.journal.stats().segmentBytes;
+    this.#segmentBytes = parts.budget.space().segmentBytes;
   }
 
   get status(): Pick<ScribeStatus, 'logBytesSinceSnapshot' | 'isShortOfSpace' | 'archivedIndex'> {
@@ -138,7 +130,7 @@ export class LogStart {
     const { position } = this.#parts.log.sizes;
     if (position - this.#measuredAt >= MEASURE_SEGMENTS * this.#segmentBytes) {
       this.#measuredAt = position;
-      void this.#parts.metrics.measureSpace();
+      this.#parts.budget.remeasure();
     }
     const hasGrown = position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes;
     const isDue = hasGrown && this.#parts.clock.now() - this.#plannedMillis >= PLAN_MILLIS;
@@ -199,17 +191,15 @@ export class LogStart {
 
   /** Commands wait while there is no room for the snapshot that is to follow them. */
   #reserve(disk: DiskFacts): void {
-    const { journal, log, store, metrics, blobs } = this.#parts;
-    const { folder } = store.files;
+    const { log, store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
     const bytes = store.unproven.length > 0 ? minBytes : snapshotReserveOf(disk);
-    const waits = this.#isReserveShort && bytes > Math.max(minBytes, folder.reservedBytes);
+    const waits = this.#isReserveShort && bytes > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
-    if ((metrics.freeBytes ?? Number.POSITIVE_INFINITY) < bytes - folder.reservedBytes + (disk.packBytes ?? 0))
-      journal.giveUpFreeSegments();
-    if (this.#isReserving || bytes === folder.reservedBytes || blobs().objects.arriving.size > 0) return;
+    if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.packBytes ?? 0)) budget.giveUpFreeSegments();
+    if (this.#isReserving || bytes === budget.reservedBytes || blobs().objects.arriving.size > 0) return;
     this.#isReserving = true;
-    void folder.reserve(bytes).then((isDone) => {
+    void budget.reserve(bytes).then((isDone) => {
       [this.#isReserving, this.#isReserveShort] = [false, !isDone];
     });
   }
@@ -225,14 +215,11 @@ export class LogStart {
     return this.#told?.snapshot.id.index ?? 0;
   }
 
-  #disk(freeBytes = this.#parts.metrics.freeBytes ?? Number.POSITIVE_INFINITY): DiskFacts {
-    const { journal, log, store } = this.#parts;
-    const { segmentBytes, freeSegments, shortage } = journal.stats();
+  #disk(fileSystemBytes?: number): DiskFacts {
+    const { budget, log, store } = this.#parts;
     const { newest } = store;
     return {
-      freeBytes: freeBytes + store.files.folder.reservedBytes + freeSegments * segmentBytes,
-      segmentBytes,
-      isFull: shortage === 'NO_SPACE',
+      ...budget.space(fileSystemBytes),
       snapshotBytes: newest?.bytes ?? 0,
       logBytes: log.sizes.after(newest?.id.index ?? 0),
       packBytes: this.#parts.blobs().packs.wantedBytes,
@@ -240,8 +227,8 @@ export class LogStart {
   }
 
   #facts(disk: DiskFacts): RetentionFacts<Kept> {
-    const { journal, log, store, driver, holds, archive, clock } = this.#parts;
-    const sublog = journal.sublog(CLUSTER_SUBLOG);
+    const { log, store, driver, holds, archive, clock } = this.#parts;
+    const sublog = log.state();
     const logStart = sublog.logStart.index;
     const now = clock.now();
     this.#knownSince = new Map(store.proven.map(({ id }) => [id, this.#knownSince.get(id) ?? now]));
@@ -274,6 +261,3 @@ export class LogStart {
     };
   }
 }
-
-export const reaches = ({ tail, termRuns }: SublogState, { index, term }: EntryId): boolean =>
-  index <= tail.index && termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term === term;

@@ -8,6 +8,7 @@ import type { EntryId } from '../../../core/types.ts';
 import { type BlobSource, ownDisk } from '../../../net/rpc/blobs.ts';
 import { blocksOf } from '../../../net/rpc/objects.ts';
 import { bulkAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
+import { JournalStore } from '../../../node/scribe/log-store.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
@@ -77,8 +78,9 @@ export class StoppedScribe {
    * one of the entries `kept`.
    */
   async packs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
-    const [{ journal }, { files }] = [this.#opened, this.#objects];
-    const own = journal.sublog(CLUSTER_SUBLOG);
+    const { files } = this.#objects;
+    const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
+    const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
     // One leader has written all entries of a term. So if one is kept, the earlier ones of that term are too, with all before them.
     const lastShared = ({ index, term }: EntryId): number => {
@@ -87,9 +89,9 @@ export class StoppedScribe {
       return holds(own, shared) ? shared.index : 0;
     };
     const end = Math.min(through, Math.max(...known.map(lastShared)));
-    const after = (index: number) => journal.findBulk(CLUSTER_SUBLOG, index + 1, end)?.index;
+    const after = (index: number) => entries.findBulk(index + 1, end)?.index;
     for (let index = after(0); index !== undefined; index = after(index)) {
-      const bulk = await bulkAt(journal, index);
+      const bulk = await bulkAt(entries, index);
       if (typeof bulk === 'string' || bulk.kind !== 'body' || bulk.run.blocks === 0) continue;
       files.addRun(bulk.run);
     }

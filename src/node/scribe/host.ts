@@ -1,0 +1,290 @@
+/**
+ * The host of a scribe owns what exists once in a directory and at an address, whatever logs are kept there: the journal
+ * with its lock and its settings, the kept segments, the budget of disk space, the certificates and the port. It knows
+ * nothing of terms, votes or leaders. Those belong to a log (log.ts), which borrows from the host through log-host.ts.
+ *
+ * A host is complete when `open` resolves. A log then attaches itself, and `listen` opens the port for it. From any of
+ * these stages, `close` releases everything in one order: the logs fall silent, the connections end, the writes of
+ * blobs finish, and the journal closes last. It must be last, because its lock also protects the blobs.
+ */
+
+import type { Alarm } from '../../base/alarms/alarms.ts';
+import { systemClock } from '../../base/clock.ts';
+import { type Logger, silentLogger } from '../../base/log.ts';
+import { scribeTiming } from '../../core/timing.ts';
+import { addressOf } from '../../net/address.ts';
+import { selectTransport } from '../../net/links/transport/select.ts';
+import type { Transport } from '../../net/links/transport/transport.ts';
+import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { SettingsLease } from '../../net/rpc/settings.ts';
+import type { OpenedSecurity, Security, SharingSecurity } from '../../net/security.ts';
+import { hostStatus } from '../../net/status/process-status.ts';
+import { processTimes } from '../../net/status/threads.ts';
+import { BlobDisk } from '../../storage/blobs/blob-files.ts';
+import { assertUncut } from '../../storage/cut-mark.ts';
+import { deviceOf } from '../../storage/device.ts';
+import { Journal, type JournalIdentity, type JournalOptions, type RecoveryReport } from '../../storage/journal.ts';
+import { retry } from '../../storage/retry.ts';
+import { assertFinished } from '../../storage/unfinished-restore.ts';
+import type { DiskRequests } from './client-connection.ts';
+import { DiskBudget, FreeSpaceMeter } from './disk-budget.ts';
+import { DiskProber } from './disk-prober.ts';
+import { DiskTimer } from './disk-timer.ts';
+import { type JournalRoutes, routeJournalEvents } from './journal-events.ts';
+import type { HostedLog, LogHost, StatusOfHost } from './log-host.ts';
+import type { SharedJournal } from './log-store.ts';
+import { ScribeMetrics } from './metrics.ts';
+import type { ScribeNodeOptions } from './options.ts';
+
+type HostOptions = SharingSecurity<ScribeNodeOptions>;
+
+/** Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros. */
+const FREE_SEGMENTS = 16;
+
+/** Everything that the journal reports to. It is made before the journal, whose first reports may come while it opens. */
+class Observers implements JournalRoutes {
+  readonly logs = new Map<number, HostedLog>();
+  readonly logger: Logger;
+  readonly metrics: ScribeMetrics;
+  readonly meter: FreeSpaceMeter;
+  /** Resolves with the first error that `failed` is called with. */
+  readonly failure: Promise<unknown>;
+  #resolveFailure: (error: unknown) => void = () => {};
+
+  constructor({ directory, logger = silentLogger }: HostOptions) {
+    this.logger = logger;
+    this.metrics = new ScribeMetrics(systemClock, logger);
+    this.meter = new FreeSpaceMeter(directory, systemClock, () => {
+      for (const log of this.logs.values()) log.spaceMeasured();
+    });
+    this.failure = new Promise((resolve) => {
+      this.#resolveFailure = resolve;
+    });
+  }
+
+  spaceChanged(): void {
+    void this.meter.measure();
+  }
+
+  failed(error: unknown): void {
+    this.#resolveFailure(error);
+  }
+}
+
+/** What `ScribeHost.open` prepares for the constructor. */
+interface Opened {
+  readonly certificates: OpenedSecurity;
+  readonly transport: Transport;
+  readonly observers: Observers;
+  readonly journal: Journal;
+  readonly prober: DiskProber;
+}
+
+export class ScribeHost implements LogHost {
+  readonly identity: JournalIdentity;
+  readonly directory: string;
+  /** What recovery found in the directory. */
+  readonly report: RecoveryReport;
+  readonly blobDisk: BlobDisk;
+  readonly budget: DiskBudget;
+  readonly transport: Transport;
+  readonly security: Security;
+  readonly diskRequests: DiskRequests;
+  readonly metrics: ScribeMetrics;
+  readonly logger: Logger;
+  /** Resolves with the error when the journal, or a write of a log, has failed. */
+  readonly failed: Promise<unknown>;
+  readonly #options: HostOptions;
+  readonly #certificates: OpenedSecurity;
+  readonly #observers: Observers;
+  readonly #journal: Journal;
+  readonly #settings: SettingsLease;
+  readonly #device: string | null;
+  #address: string;
+  #closePort = async (): Promise<void> => {};
+
+  private constructor(options: HostOptions, { certificates, transport, observers, journal, prober }: Opened) {
+    this.#options = options;
+    this.#certificates = certificates;
+    this.#observers = observers;
+    this.#journal = journal;
+    this.#device = deviceOf(options.directory);
+    this.#address = addressOf(options.host, options.port);
+    this.identity = journal.identity;
+    this.directory = options.directory;
+    this.report = journal.report;
+    this.blobDisk = new BlobDisk(options.directory, journal.identity.clusterId);
+    this.budget = new DiskBudget(observers.meter, journal, this.blobDisk.folder);
+    this.transport = transport;
+    this.security = certificates.security;
+    this.metrics = observers.metrics;
+    this.logger = observers.logger;
+    this.failed = observers.failure;
+    this.#settings = new SettingsLease({
+      names: ['maxBlockBytes', 'blocksInFlight'],
+      apply: (override) => journal.limitBlocks(override),
+      clock: systemClock,
+      log: this.logger,
+    });
+    this.diskRequests = this.#answerDiskRequests(prober);
+  }
+
+  /** Opens the certificates, locks the directory and recovers the journal. If it rejects, nothing stays open. */
+  static async open(options: HostOptions): Promise<ScribeHost> {
+    const observers = new Observers(options);
+    const certificates = await openServerSecurity(options);
+    try {
+      // Bad options are refused before the directory is touched.
+      scribeTiming(options, 0);
+      const transport = await selectTransport(
+        options.transport ?? 'auto',
+        certificates.security,
+        'scribe',
+        options.share,
+      );
+      return await ScribeHost.#openDisk(options, { certificates, transport, observers });
+    } catch (error) {
+      observers.meter.stop();
+      certificates.release();
+      throw error;
+    }
+  }
+
+  static async #openDisk(options: HostOptions, opened: Omit<Opened, 'journal' | 'prober'>): Promise<ScribeHost> {
+    const journal = await openJournal(options, opened.observers);
+    try {
+      const { clusterId, scribeId } = journal.identity;
+      opened.observers.metrics.alarms.nameServer(`scribe ${scribeId}`);
+      opened.certificates.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
+      const prober = new DiskProber(options.directory);
+      await prober.clean();
+      return new ScribeHost(options, { ...opened, journal, prober });
+    } catch (error) {
+      await journal.close();
+      throw error;
+    }
+  }
+
+  get journal(): SharedJournal {
+    return this.#journal;
+  }
+
+  /** `host:port` on which this scribe listens. If the system is to pick the port, it is 0 until `listen` has resolved. */
+  get address(): string {
+    return this.#address;
+  }
+
+  get reachedAt(): string {
+    return this.#options.advertise ?? this.#address;
+  }
+
+  get alarms(): readonly Alarm[] {
+    return [...this.metrics.alarms.list(), ...(this.security.credentials?.alarms ?? [])];
+  }
+
+  /** The numbers of all logs that the journal has records of. */
+  sublogs(): readonly number[] {
+    return this.#journal.sublogs();
+  }
+
+  attach(sublog: number, log: HostedLog): void {
+    this.#observers.logs.set(sublog, log);
+  }
+
+  fail(error: unknown): void {
+    this.#observers.failed(error);
+  }
+
+  /**
+   * Opens the port, and begins to measure. A connection does not say which log it is for, so all go to this one.
+   * Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION.
+   */
+  async listen(log: HostedLog): Promise<void> {
+    const listener = await log.acceptAt({ host: this.#options.host, port: this.#options.port });
+    this.#closePort = () => listener.close();
+    this.#address = addressOf(listener.host, listener.port);
+    log.listening();
+    this.metrics.history.sample(
+      () => log.commitIndex,
+      this.metrics.syncs,
+      () => log.sample(),
+    );
+    this.budget.remeasure();
+    const { durabilityWarning } = this.#journal.stats();
+    if (durabilityWarning !== null)
+      this.logger.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
+    const { scribeId, storageUuid } = this.identity;
+    this.logger.debug({ scribeId, storageUuid, address: this.#address, recovery: this.report }, 'scribe listens');
+  }
+
+  status(): StatusOfHost {
+    const { zone } = this.#options;
+    const stats = this.#journal.stats();
+    return {
+      ...(zone !== undefined && { zone }),
+      freeBytes: this.#observers.meter.freeBytes,
+      disk: { fileSystem: stats.fileSystem, device: this.#device },
+      ...this.#settings.status,
+      directIo: stats.directIo,
+      writeMode: stats.writeMode,
+      written: { bytes: stats.blockBytes, syncs: stats.syncs },
+      noSpace: stats.noSpace,
+      shortage: stats.shortage,
+      repaired: stats.repaired,
+      alarms: this.alarms,
+      history: this.metrics.history.status(),
+      host: hostStatus(this.security),
+      durabilityWarning: stats.durabilityWarning,
+    };
+  }
+
+  /**
+   * Stops the attached logs, closes the port, writes out what is pending and unlocks the directory. Calling it again is
+   * harmless. Rejects with JOURNAL_FAILED if a write has failed.
+   */
+  async close(): Promise<void> {
+    const logs = [...this.#observers.logs.values()];
+    try {
+      for (const log of logs) log.halt();
+      this.#observers.meter.stop();
+      this.metrics.history.stop();
+      for (const log of logs) await log.disconnect();
+      await this.#closePort();
+      this.#settings.stop();
+      for (const log of logs) await log.close();
+      await this.#journal.close();
+    } finally {
+      this.#certificates.release();
+    }
+  }
+
+  #answerDiskRequests(prober: DiskProber): DiskRequests {
+    const timer = new DiskTimer(this.directory);
+    return {
+      usage: () => {
+        const { blockBytes: bytes, syncs } = this.#journal.stats();
+        return { ...processTimes(), written: { bytes, syncs }, stages: { fsync: this.metrics.syncs.histogram() } };
+      },
+      measureDisk: () => timer.measure(),
+      probeDisk: () => prober.probe(),
+      override: (settings, leaseMillis) => this.#settings.override(settings, leaseMillis),
+      keepSettings: (settings) => this.#settings.keep(settings),
+    };
+  }
+}
+
+/** Locks the directory and recovers the journal, unless a restore or a repair has left the directory unfit to serve. */
+function openJournal(options: HostOptions, routes: JournalRoutes): Promise<Journal> {
+  const { directory, identity, allowBuffered, writing } = options;
+  const journalOptions: JournalOptions = {
+    directory,
+    freeSegments: FREE_SEGMENTS,
+    ...(identity !== undefined && { identity }),
+    ...(allowBuffered !== undefined && { allowBuffered }),
+    ...writing,
+    ...routeJournalEvents(routes),
+  };
+  assertFinished(directory);
+  assertUncut(directory);
+  return retry(() => Journal.open(journalOptions));
+}

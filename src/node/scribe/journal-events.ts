@@ -1,0 +1,87 @@
+/**
+ * Routes what a journal reports. A journal has one set of callbacks, however many logs it holds, and it may call them
+ * before any log is running: recovery reads the disk, and can find damage or a lack of space.
+ *
+ * So the callbacks belong to the host. What concerns the disk is logged and counted here, once. Damage goes to the log
+ * that it lies in. Durability and failure go to every log, because all logs share one sequence of records. A log misses
+ * nothing by being attached late: it has written nothing before, and it asks the journal for known damage when it begins.
+ */
+
+import type { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { DamagedRange, JournalOptions } from '../../storage/journal-types.ts';
+import type { IndexRange } from './log-store.ts';
+import type { ScribeMetrics } from './metrics.ts';
+
+/** A log, as far as the journal's reports concern it. */
+export interface JournalListener {
+  /** True while the native fast path stores this log's appends. The log then counts the durations of the fsyncs itself. */
+  readonly isOnFastPath: boolean;
+  /** All records up to the number `ticket` are durable. The newest write took `micros`. */
+  durable(ticket: number, micros: number): void;
+  /** These entries of this log cannot be read from the disk. */
+  damaged(range: IndexRange): void;
+  /** No further record will become durable. The log must acknowledge nothing from now on (R30). */
+  journalFailed(): void;
+}
+
+export interface JournalRoutes {
+  /** The logs that are running, by their number in the journal. It is read anew for each report. */
+  readonly logs: ReadonlyMap<number, JournalListener>;
+  readonly metrics: ScribeMetrics;
+  readonly logger: Logger;
+  /** Called when the disk has run out of room, or has room again. */
+  spaceChanged(): void;
+  /** Called when the journal has failed, after every log has fallen silent. */
+  failed(error: ScriptoriumError): void;
+}
+
+type JournalCallbacks = Required<
+  Pick<JournalOptions, 'onDurable' | 'onDamage' | 'onSpace' | 'onWaiting' | 'onFailure'>
+>;
+
+/** Returns the callbacks with which a scribe opens its journal. */
+export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
+  return {
+    onDurable: (ticket, micros) => durable(routes, ticket, micros),
+    onDamage: (range) => damaged(routes, range),
+    onSpace: (shortage) => spaceChanged(routes, shortage),
+    onWaiting: (reason) => routes.logger.warn({ reason }, 'waiting for the disk before the log is read'),
+    onFailure: (error) => failed(routes, error),
+  };
+}
+
+function durable({ logs, metrics }: JournalRoutes, ticket: number, micros: number): void {
+  let isCountedByFastPath = false;
+  for (const log of logs.values()) isCountedByFastPath ||= log.isOnFastPath;
+  if (!isCountedByFastPath) metrics.syncs.record(micros);
+  for (const log of logs.values()) log.durable(ticket, micros);
+}
+
+function damaged({ logs, metrics, logger }: JournalRoutes, range: DamagedRange): void {
+  logger.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
+  metrics.history.note('fault', { detail: 'a batch is damaged on its disk' });
+  logs.get(range.sublog)?.damaged(range);
+}
+
+function spaceChanged(routes: JournalRoutes, shortage: ScriptoriumError | null): void {
+  const { metrics, logger } = routes;
+  if (shortage === null) {
+    logger.info({}, 'there is room for the log again');
+    metrics.history.note('fault', { detail: 'there is room for the log again' });
+  } else {
+    const { message, code } = shortage;
+    const why = code === 'NO_SPACE' ? 'the disk is full' : 'no further file can be opened';
+    logger.error({ error: message, code }, `${why}; soon nothing new is stored until there is room`);
+    metrics.history.note('fault', { detail: why });
+  }
+  routes.spaceChanged();
+}
+
+function failed(routes: JournalRoutes, error: ScriptoriumError): void {
+  const { logs, metrics, logger } = routes;
+  logger.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
+  metrics.history.note('fault', { detail: 'its journal failed' });
+  for (const log of logs.values()) log.journalFailed();
+  routes.failed(error);
+}

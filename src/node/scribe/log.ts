@@ -1,0 +1,368 @@
+/**
+ * One replicated log on a scribe: everything that has a term, a leader or an index. It has a number in the journal, and
+ * borrows the disk and the port from its host through log-host.ts.
+ *
+ * Four parts do the work, and this class carries the news between them:
+ * - The links (net/links) bring the messages of workers and of other scribes.
+ * - The driver (driver.ts) gives them to the protocol, and writes what that decides to the log's store (log-store.ts).
+ * - The blob store (blobs/) keeps the snapshots, code and packs that the entries refer to, and fetches missing ones.
+ * - Retention (retention/) drops the start of the log once a snapshot covers it.
+ *
+ * Each of them calls the others. So `open` first reads all that it needs from the disk, and the constructor then makes
+ * all four without waiting. No message, timer or report of the journal can meet a log that is half built.
+ */
+
+import { systemClock } from '../../base/clock.ts';
+import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
+import type { Message, PeerKey } from '../../core/messages.ts';
+import { isNonVoter } from '../../core/quorum.ts';
+import { scribeTiming } from '../../core/timing.ts';
+import type { Configuration, Index } from '../../core/types.ts';
+import { Links } from '../../net/links/links.ts';
+import type { Listener } from '../../net/links/transport/transport.ts';
+import type { Access } from '../../net/security.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import { BlobFiles } from '../../storage/blobs/blob-files.ts';
+import { ObjectStore } from '../../storage/blobs/object-store.ts';
+import type { ObjectId } from '../../wire/objects.ts';
+import { factsOfLog } from './blobs/log-facts.ts';
+import { BlobService } from './blobs/service.ts';
+import { BlobStore } from './blobs/store.ts';
+import { openClientConnection } from './client-connection.ts';
+import { ScribeDriver } from './driver.ts';
+import { KnownWorkers } from './known-workers.ts';
+import { LeaderWatch } from './leader-watch.ts';
+import type { HostedLog, LogHost } from './log-host.ts';
+import { type IndexRange, JournalStore } from './log-store.ts';
+import type { ScribeNodeOptions } from './options.ts';
+import { ScribeReadiness } from './readiness.ts';
+import { ArchiveMark } from './retention/archive-mark.ts';
+import { Holds } from './retention/holds.ts';
+import { LogStart } from './retention/log-start.ts';
+import { TimeSignal } from './time-signal.ts';
+import { WorkerSearch } from './worker-search.ts';
+
+/** Those options of a scribe that concern a log. */
+type LogOptions = Pick<
+  ScribeNodeOptions,
+  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes'
+>;
+
+/** What `ScribeLog.open` reads from the disk. */
+interface Recovered {
+  readonly store: JournalStore;
+  readonly objects: ObjectStore;
+  readonly start: ScribeStart;
+}
+
+export class ScribeLog implements HostedLog {
+  readonly #host: LogHost;
+  readonly #access: Access;
+  readonly #timing: ScribeOptions;
+  readonly #store: JournalStore;
+  readonly #objects: ObjectStore;
+  readonly #driver: ScribeDriver;
+  readonly #links: Links;
+  readonly #blobs: BlobStore;
+  readonly #logStart: LogStart;
+  readonly #archive: ArchiveMark;
+  readonly #timeSignal: TimeSignal;
+  readonly #search: WorkerSearch;
+  readonly #leaderWatch: LeaderWatch;
+  readonly #holds = new Holds(systemClock);
+  readonly #readiness = new ScribeReadiness();
+  /** The addresses that this log dials: scribes to read entries from, and workers that do not know where it has moved. */
+  readonly #dialled: Record<'scribes' | 'workers', Iterable<string>> = { scribes: [], workers: [] };
+  /** The newest snapshot that the history has been told of; undefined if there is no snapshot. */
+  #notedSnapshot: ObjectId | undefined;
+
+  /** The parts that can refuse what was recovered come first. If they throw, no timer has been set yet. */
+  private constructor(host: LogHost, options: LogOptions, { store, objects, start }: Recovered) {
+    this.#host = host;
+    this.#access = { clusterId: host.identity.clusterId, security: host.security };
+    this.#timing = scribeTiming(options, start.hardState.term);
+    this.#store = store;
+    this.#objects = objects;
+    this.#notedSnapshot = objects.proven.at(-1)?.id;
+    this.#leaderWatch = new LeaderWatch(host.metrics);
+    this.#archive = new ArchiveMark(() => this.configuration, options.maxUnarchivedBytes);
+    this.#driver = this.#makeDriver(start);
+    this.#logStart = this.#makeLogStart();
+    this.#links = this.#makeLinks();
+    this.#timeSignal = new TimeSignal(this.#links);
+    this.#blobs = this.#makeBlobStore(options);
+    this.#search = this.#makeWorkerSearch();
+  }
+
+  /**
+   * Recovers the log with the number `sublog`, and attaches it to the host, which stops it when it closes.
+   * Rejects with UNSUPPORTED_FORMAT, or with an error of the journal or of the file system.
+   */
+  static async open(sublog: number, host: LogHost, options: LogOptions): Promise<ScribeLog> {
+    const objects = await ObjectStore.open(await BlobFiles.openOn(host.blobDisk));
+    await objects.recover();
+    const store = new JournalStore(host.journal, sublog);
+    const start = await store.recover(objects.atStart(store.state().logStart.index));
+    const log = new ScribeLog(host, options, { store, objects, start });
+    host.attach(sublog, log);
+    // Take up what the last run has left undone, and the damage that was found before the log was attached.
+    log.#logStart.moveUp();
+    log.#blobs.heardLog();
+    log.#driver.damaged();
+    return log;
+  }
+
+  /** The newest configuration in the log, committed or not. */
+  get configuration(): Configuration {
+    return this.#driver.core.configuration.configuration;
+  }
+
+  /** The status of the scribe: that of this log, followed by that of its host. */
+  status(): ScribeStatus {
+    const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged, following } =
+      this.#driver.core;
+    const { scribeId, storageUuid } = this.#host.identity;
+    const { newest } = this.#objects;
+    const { logStart, bytes: logBytes } = this.#store.state();
+    const state = this.#driver.stopped ? 'failed' : standing;
+    const ofHost = this.#host.status();
+    return {
+      scribeId,
+      storageUuid,
+      address: this.#host.reachedAt,
+      term: hardState.term,
+      leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
+      workers: this.#links.workers.map(({ workerId, address }) => ({ workerId, address })),
+      logStart,
+      tail,
+      durableIndex: durableTail.index,
+      logBytes,
+      ...this.#logStart.status,
+      commitIndex: commit.index,
+      state,
+      notReady: this.#readiness.whyNot({ state, noSpace: ofHost.noSpace }, following, systemClock.now()),
+      configuration: { index: configuration.id.index, ...configuration.configuration },
+      damaged,
+      snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
+      ...this.#blobs.status(),
+      links: this.#links.status(this.#driver.whyNoFastPath),
+      electionTimeoutMillis: this.#timing.electionTimeoutMinMillis,
+      maxLeaseMillis: this.#timing.maxLeaseMillis,
+      ...ofHost,
+    };
+  }
+
+  // What the host calls. `HostedLog` describes each of these.
+
+  get isOnFastPath(): boolean {
+    return this.#driver.isGranted;
+  }
+
+  get commitIndex(): Index {
+    return this.#driver.core.commit.index;
+  }
+
+  durable(ticket: number, micros: number): void {
+    this.#driver.durable(ticket, micros);
+    this.#logStart.durable(ticket);
+  }
+
+  damaged(range: IndexRange): void {
+    this.#driver.damaged(range);
+  }
+
+  journalFailed(): void {
+    this.#driver.stop();
+    this.#blobs.halt();
+  }
+
+  acceptAt(place: { readonly host: string; readonly port: number }): Promise<Listener> {
+    return this.#links.listen(place);
+  }
+
+  listening(): void {
+    this.#search.start();
+  }
+
+  sample(): void {
+    this.#readiness.sample(this.#driver.core.following);
+  }
+
+  spaceMeasured(): void {
+    this.#logStart.moveUp();
+    this.#blobs.packs.measured(this.#logStart.headroomForPacks(this.#host.budget.fileSystemBytes));
+  }
+
+  halt(): void {
+    this.#search.stop();
+    this.#timeSignal.stop();
+    this.#blobs.halt();
+    this.#driver.stop();
+  }
+
+  disconnect(): Promise<void> {
+    return this.#links.close();
+  }
+
+  close(): Promise<void> {
+    return this.#blobs.stop();
+  }
+
+  // The driver, and what it sends.
+
+  #makeDriver(start: ScribeStart): ScribeDriver {
+    const { metrics, logger } = this.#host;
+    return new ScribeDriver({
+      store: this.#store,
+      start,
+      timing: this.#timing,
+      clock: systemClock,
+      send: (to, message) => this.#send(to, message),
+      fastPath: {
+        store: this.#store,
+        // The native thread could not hold back the replies of a scribe that is joining, as `#send` does.
+        linkTo: (leader) => (this.#isJoining() ? null : this.#links.nativeLinkTo(leader)),
+        synced: (micros) => metrics.syncs.record(micros),
+        moved: () => {
+          this.#logStart.durable();
+          this.#blobs.heardLog();
+        },
+      },
+      want: (addresses) => this.#dial('scribes', addresses),
+      failed: (error) => this.#host.fail(error),
+      repaired: (from, to) => logger.info({ from, to }, 'a damaged batch was repaired from another scribe'),
+    });
+  }
+
+  /**
+   * The log is of no use without the code and the packs that it names. So a new scribe fetches them before it tells the
+   * leader that it has the log: once it is a voter, the scribes that it replaces may go.
+   */
+  #send(to: PeerKey, message: Message): boolean {
+    const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();
+    if (!isHeldBack) return this.#links.send(to, message);
+    this.#blobs.missed();
+    return true;
+  }
+
+  /** True while this scribe receives the log in order to become a voter. */
+  #isJoining(): boolean {
+    return isNonVoter(this.#driver.core.peers.configuration, this.#host.identity.storageUuid);
+  }
+
+  // The links, and what they receive.
+
+  #makeLinks(): Links {
+    const { identity, transport, security, reachedAt, metrics, logger, diskRequests } = this.#host;
+    return new Links({
+      transport,
+      security,
+      clusterId: identity.clusterId,
+      identity: { role: 'scribe', id: identity.scribeId, key: identity.storageUuid, address: reachedAt },
+      alarms: metrics.alarms,
+      log: logger,
+      clock: systemClock,
+      configuration: () => this.configuration,
+      copyFrames: false, // no copy is needed here: the journal copies received batches at once
+      handlers: {
+        linkUp: (from, peer) => this.#linkUp(from, peer),
+        linkDown: (from) => this.#linkDown(from),
+        message: (from, message) => this.#receive(from, message),
+        moving: (from) => this.#driver.step({ kind: 'moving', from }),
+        client: (link, _client, protocol) => {
+          const backend = { ...diskRequests, blobs: new BlobService(this.#blobs), status: () => this.status() };
+          return openClientConnection(link, backend, protocol);
+        },
+      },
+    });
+  }
+
+  #linkUp(from: PeerKey, peer: Peer): void {
+    this.#host.metrics.history.linkUp(from, peer);
+    if (peer.role === 'worker') this.#timeSignal.tell(from);
+    this.#driver.step({ kind: 'linkUp', from, peer });
+    this.#blobs.missed();
+  }
+
+  #linkDown(from: PeerKey): void {
+    this.#host.metrics.history.linkDown(from);
+    this.#holds.left(from);
+    this.#driver.step({ kind: 'linkDown', from });
+    if (this.#driver.core.leader === null) this.#readiness.forget();
+  }
+
+  #receive(from: PeerKey, message: Message): void {
+    this.#driver.step({ kind: 'message', from, message });
+    this.#leaderWatch.heard(this.#driver.core);
+    this.#blobs.heardLog();
+    if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
+    // In these two cases the log alone cannot bring this scribe up to date. It needs a snapshot from its peers.
+    if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
+    if (message.kind === 'configurationNotice' && this.#driver.core.standing === 'unsure') this.#blobs.missed();
+  }
+
+  #dial(role: 'scribes' | 'workers', addresses: Iterable<string>): void {
+    this.#dialled[role] = addresses;
+    this.#links.want(new Set([...this.#dialled.scribes, ...this.#dialled.workers]));
+  }
+
+  #makeWorkerSearch(): WorkerSearch {
+    const { identity, directory, metrics } = this.#host;
+    return new WorkerSearch({
+      access: this.#access,
+      storageUuid: identity.storageUuid,
+      address: () => this.#host.reachedAt,
+      configuration: () => this.#driver.core.configuration,
+      isLed: () => this.#driver.core.leader !== null,
+      workers: () => this.#links.workers,
+      known: new KnownWorkers(directory, metrics.alarms),
+      call: (addresses) => this.#dial('workers', addresses),
+    });
+  }
+
+  // Retention and blobs.
+
+  #makeLogStart(): LogStart {
+    return new LogStart({
+      log: this.#store,
+      store: this.#objects,
+      driver: this.#driver,
+      budget: this.#host.budget,
+      holds: this.#holds,
+      archive: this.#archive,
+      clock: systemClock,
+      blobs: () => this.#blobs,
+    });
+  }
+
+  #makeBlobStore({ maxLocalBytes }: LogOptions): BlobStore {
+    const { identity, budget, metrics, logger } = this.#host;
+    return new BlobStore({
+      ...factsOfLog(this.#driver, this.#store, identity.storageUuid),
+      entries: this.#store,
+      labels: this.#objects,
+      alarms: metrics.alarms,
+      log: logger,
+      holds: this.#holds,
+      archive: this.#archive,
+      access: this.#access,
+      maxLocalBytes,
+      isJoining: () => this.#isJoining(),
+      hasSpaceFor: (bytes) => this.#logStart.hasSpaceFor(bytes),
+      headroomBytes: async () => this.#logStart.headroomForPacks(await budget.readFileSystemBytes()),
+      freeBytes: async () => (await budget.readFileSystemBytes()) + budget.reservedBytes,
+      damaged: () => metrics.history.note('fault', { detail: 'a blob is damaged on its disk' }),
+      changed: (isFull) => this.#snapshotsChanged(isFull),
+    });
+  }
+
+  /** `isFull`: a snapshot has found no room on the disk. */
+  #snapshotsChanged(isFull: boolean): void {
+    const newest = this.#objects.proven.at(-1);
+    if (newest !== undefined && newest.id !== this.#notedSnapshot)
+      this.#host.metrics.history.note('snapshot', { detail: `up to entry ${newest.snapshot.id.index}` });
+    this.#notedSnapshot = newest?.id;
+    if (isFull && !this.#driver.stopped) this.#host.budget.giveUpFreeSegments();
+    this.#logStart.moveUp();
+  }
+}
