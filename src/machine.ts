@@ -43,6 +43,7 @@ export type {
 } from './apps/typed/format/definition.ts';
 export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
 export type { StatePage } from './apps/typed/format/state.ts';
+/** @internal A worker looks for this export when it loads a bundle that imports this entry point. */
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

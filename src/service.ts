@@ -28,7 +28,5 @@ export {
 
 // Engines
 
-export { MAX_ENTRY_BYTES } from './core/limits.ts';
 export type { SnapshotBase } from './core/types.ts';
 export type { Engine, EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from './node/worker/engine.ts';
-export { SNAPSHOT_BLOCK_BYTES } from './wire/snapshot.ts';

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
 import type { BuiltInServiceFactory, LazyService } from './node/worker/built-in-service.ts';
-import { WorkerNode, type WorkerOverrides } from './node/worker/node.ts';
+import type { WorkerNode, WorkerOverrides } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
 import type { ArchiveOptions } from './ops/archive/service/open.ts';
 import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
@@ -63,6 +63,8 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.packing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
+  // Clients import this file too, through the package's root. The worker's thread pool fails to load in their bundles.
+  const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }
 

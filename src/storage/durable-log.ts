@@ -3,6 +3,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
+import { syncFolderIfSupported } from './blobs/new-file.ts';
 import { CheckpointHeadroom } from './checkpoint-headroom.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './checkpoints.ts';
 import { codeOf, making } from './file-errors.ts';
@@ -177,7 +178,6 @@ export class DurableLog extends Sublog {
 
 /** Syncs all parents, not only new ones: a process may have made them, and ended before it synced them. */
 async function makeParents(directory: string): Promise<void> {
-  const { syncFolderIfSupported } = await import('./blobs/new-file.ts');
   await mkdir(dirname(directory), { recursive: true, mode: 0o750 });
   for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {
     await syncFolderIfSupported(dirname(path)).catch((error: unknown) => {

@@ -61,10 +61,16 @@ const CASES = [
     unwanted: /piscina|\/tools\/bench\//,
   },
   {
-    name: 'importing scriptorium loads neither the bundler nor the libraries of the command line',
+    name: 'importing scriptorium loads neither the bundler, the thread pool nor the libraries of the command line',
     args: importing('scriptorium'),
     prints: /Client/,
-    unwanted: /node_modules\/(esbuild|commander|pino)\//,
+    unwanted: /node_modules\/(esbuild|piscina|commander|pino)\//,
+  },
+  {
+    name: 'scriptorium/service loads no library, no server and no native addon',
+    args: importing('scriptorium/service'),
+    prints: /gauge/,
+    unwanted: /node_modules|\/src\/node\/|\/addon\//,
   },
   {
     name: 'scriptorium/journal loads no library and no network code',

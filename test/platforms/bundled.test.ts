@@ -26,6 +26,15 @@ test('a client works as CommonJS and as a module, with no settings for the bundl
       );
   }));
 
+test('a bundle that keeps all exports of the package can be loaded', async () => {
+  for (const format of ['cjs', 'esm'] as const) {
+    const outfile = join(temporaryDirectory(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
+    const entryPoints = [program('all-exports.mjs')];
+    await build({ entryPoints, bundle: true, platform: 'node', logLevel: 'silent', format, outfile });
+    assert.equal(await outputOf(process.execPath, outfile), 'function');
+  }
+});
+
 test('a journal in a bundle says what to tell the bundler', async () => {
   const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
   assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);

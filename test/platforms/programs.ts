@@ -31,6 +31,9 @@ const PROGRAMS = {
       await roundTrip(new NamedLogs(client).log(name)).finally(() => client.close());
       return 'ok';
     });`,
+  /** A bundler cannot tell which exports this uses, so it keeps all of them. */
+  'all-exports.mjs': `
+    import('scriptorium').then((all) => console.log(typeof Reflect.get(all, 'Client')));`,
   /** Argument: a new directory. Prints the statistics of the log after opening it again. */
   'journal.mjs': `${RECORDS}
     import { DurableLog } from 'scriptorium/journal';

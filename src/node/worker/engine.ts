@@ -87,7 +87,7 @@ export interface EngineBatch {
 export interface StateCopy {
   /** The place in the log that the copy stands for. */
   readonly base: SnapshotBase;
-  /** Yields the state once, in blocks of at most SNAPSHOT_BLOCK_BYTES (256 KiB). */
+  /** Yields the state once, in blocks of at most 256 KiB. */
   blocks(): AsyncIterable<Uint8Array>;
   /** Frees what the copy holds. */
   close(): void;
@@ -108,7 +108,7 @@ export interface EngineLog {
   /**
    * Appends an entry at once and in `term`, or never: returns false if this worker does not lead in it, or has no room now.
    * Entries of one term are committed in order and without a gap, and then come to `apply`. Throws TOO_LARGE
-   * for more than MAX_ENTRY_BYTES.
+   * for more than 1 MiB.
    */
   append(term: Term, entry: Uint8Array): boolean;
   /** Resolves when all entries are applied that were committed before the call, by whichever leader. Rejects without a leader or quorum. */

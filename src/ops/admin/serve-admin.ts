@@ -30,7 +30,7 @@ const SERVER = rule(
 export async function serveAdmin(server: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
-  // Programs that do not ask for the dashboard need not load it.
+  // Clients import this file too, through the package's root. The dashboard finds its files by a path, which their bundles lack.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Dice } from '../../../examples/dice-engine.ts';
-import { type EngineContext, type EngineServer, MAX_ENTRY_BYTES } from '../../../src/service.ts';
+import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
+import type { EngineContext, EngineServer } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
