@@ -9,11 +9,7 @@ const MIN_POOLED_BYTES = 4096;
 /** The exponent of the lowest power of two that is at least `bytes`. */
 const sizeClassOf = (bytes: number): number => 32 - Math.clz32(bytes - 1);
 
-/**
- * Large buffers for reuse. A new one for each batch would cause several full garbage collections a second.
- * @example const pool = new BufferPool(2 ** 23); const memory = pool.take(65_536); pool.give(memory);
- * @throws Never.
- */
+/** Large buffers for reuse. A new one for each batch would cause several full garbage collections a second. */
 export class BufferPool {
   readonly #maxIdleBytes: number;
   readonly #idle: Buffer[][] = Array.from({ length: 32 }, () => []);

@@ -42,11 +42,7 @@ export const systemClock: Clock = {
 /** A busy process reads no answers. So a busy period, however long, uses up at most this much of a peer's timeout. */
 const LONGEST_TURN_MILLIS = 50;
 
-/**
- * Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived.
- * @example const cancel = setStallAwareTimeout(systemClock, 1000, () => socket.destroy());
- * @throws Never.
- */
+/** Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived. */
 export function setStallAwareTimeout(
   clock: Pick<Clock, 'setTimer' | 'soon'>,
   millis: number,
@@ -63,10 +59,6 @@ export function setStallAwareTimeout(
   return () => cancel();
 }
 
-/**
- * Resolves after so many milliseconds.
- * @example await pause(50);
- * @throws Never.
- */
+/** Resolves after so many milliseconds. */
 export const pause = (millis: number): Promise<void> =>
   new Promise((resolve) => void systemClock.setTimer(millis, resolve));

@@ -9,7 +9,6 @@ export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]>
 
 /**
  * Bounds the work that is under way. It begins in the order in which it was asked for.
- * @example await new Semaphore(4).run(1, () => client.read(Buffer.from('total')));
  * @throws What the work throws.
  */
 export class Semaphore {

@@ -6,11 +6,7 @@ import { stat } from 'node:fs/promises';
 
 const POLL_MILLIS = 500;
 
-/**
- * A text that changes whenever one of the files does, and when one comes or goes.
- * @example const seen = await timesOf(['users.txt']);
- * @throws Never.
- */
+/** A text that changes whenever one of the files does, and when one comes or goes. */
 export async function timesOf(paths: readonly string[]): Promise<string> {
   const files = await Promise.all(paths.map((path) => stat(path).catch(() => null)));
   return files.map((file) => `${file?.ino} ${file?.size} ${file?.mtimeMs}`).join(' ');
@@ -19,8 +15,6 @@ export async function timesOf(paths: readonly string[]): Promise<string> {
 /**
  * Calls `changed` when the files are no longer as `seen` says, which is from `timesOf`. If it rejects, it is called again after
  * half a second. Returns a function that ends this. The process may end meanwhile.
- * @example const stop = followFiles(['users.txt'], await timesOf(['users.txt']), async () => console.log('changed'));
- * @throws Never.
  */
 export function followFiles(paths: readonly string[], seen: string, changed: () => Promise<void>): () => void {
   let last = seen;

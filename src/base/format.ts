@@ -1,20 +1,12 @@
 /** Writes numbers the way people read them. */
 
-/**
- * A number, rounded and with commas between thousands.
- * @example formatCount(1200.4); // '1,200'
- * @throws Never.
- */
+/** A number, rounded and with commas between thousands: `1,200`. */
 export function formatCount(value: number): string {
   // Workers call this for their status, and the first `toLocaleString` would hold up their writes while it loads the locale.
   return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/**
- * A count with its noun, which gets an `s` unless the count is 1.
- * @example formatCounted(1200, 'fault'); // '1,200 faults'
- * @throws Never.
- */
+/** A count with its noun, which gets an `s` unless the count is 1: `1,200 faults`. */
 export function formatCounted(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${Math.round(count) === 1 ? '' : 's'}`;
 }
@@ -22,11 +14,7 @@ export function formatCounted(count: number, noun: string): string {
 /** `share`: 1 is 100 %. */
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 
-/**
- * A size in KiB, MiB or GiB.
- * @example formatBytes(3 * 2 ** 19); // '1.5 MiB'
- * @throws Never.
- */
+/** A size in KiB, MiB or GiB: `1.5 MiB`. */
 export function formatBytes(bytes: number): string {
   const kibibytes = bytes / 1024;
   if (kibibytes < 1024) return `${Math.ceil(kibibytes)} KiB`;
@@ -45,11 +33,7 @@ export const formatFailures = (counts: Readonly<Record<string, number>>): string
     .map(([code, count]) => `${formatCount(count)} × ${code}`)
     .join(', ') || 'none';
 
-/**
- * A span of time in its two largest units: `850 ms`, `12 s`, `3 h 5 min`, `2 d 4 h`.
- * @example formatSpan(252_000); // '4 min 12 s'
- * @throws Never.
- */
+/** A span of time in its two largest units: `850 ms`, `12 s`, `3 h 5 min`, `2 d 4 h`. */
 export function formatSpan(millis: number): string {
   if (millis < 1000) return `${Math.round(millis)} ms`;
   const seconds = Math.floor(millis / 1000);

@@ -4,11 +4,7 @@
  */
 const kept: object[] = [];
 
-/**
- * Keeps one instance of a class of short-lived objects for ever, so that V8 keeps the code that it has optimized for them.
- * @example keepShape(new Entry(0, 0, 0));
- * @throws Never.
- */
+/** Keeps one instance of a class of short-lived objects for ever, so that V8 keeps the code that it has optimized for them. */
 export function keepShape(instance: object): void {
   kept.push(instance);
 }

@@ -100,7 +100,6 @@ function malformed(name: string, value: unknown, { expected }: Rule): Scriptoriu
 
 /**
  * Checks that the argument `name` follows the rule.
- * @example checkArgument('count', 5, rules.integer(1, 100));
  * @throws BAD_OPTION, with what to give instead.
  */
 export function checkArgument(name: string, value: unknown, wanted: Rule): void {
@@ -110,7 +109,6 @@ export function checkArgument(name: string, value: unknown, wanted: Rule): void 
 
 /**
  * Makes the check of one kind of options. An option that is `undefined` counts as not given.
- * @example const check = optionsCheck<{ limit?: number }>({ limit: rules.integer(1) });
  * @throws Never; the check throws BAD_OPTION.
  */
 export function optionsCheck<Options>(byName: Rules<Options>): OptionsCheck {
@@ -149,11 +147,7 @@ function distance(left: string, right: string): number {
   return previous[right.length]!;
 }
 
-/**
- * Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near.
- * @example const hint = nearest('limt', ['limit']); // ' (nearest: limit)'
- * @throws Never.
- */
+/** Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near. */
 export function nearest(name: string, known: readonly string[]): string {
   const ranked = known
     .map((candidate) => ({ candidate, edits: distance(name, candidate) }))

@@ -1,11 +1,7 @@
 /** Runs a task periodically. The next run comes some time after the last one has ended. */
 import { systemClock } from './clock.ts';
 
-/**
- * Calls a function again and again until `stop`, with a pause after each call has ended.
- * @example new PeriodicTask(1000, async () => console.log(worker.status().role), console.error).stop();
- * @throws Never.
- */
+/** Calls a function again and again until `stop`, with a pause after each call has ended. */
 export class PeriodicTask {
   readonly #millis: number;
   readonly #task: () => Promise<void>;

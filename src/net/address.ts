@@ -1,26 +1,14 @@
 /** Formats the address of a node, and recognises hosts with a meaning of their own. */
 import { isIPv4 } from 'node:net';
 
-/**
- * `host:port`, with brackets around an IPv6 address.
- * @example addressOf('::1', 80); // '[::1]:80'
- * @throws Never.
- */
+/** `host:port`, with brackets around an IPv6 address. */
 export const addressOf = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-/**
- * Whether only this machine can reach a server that listens there.
- * @example isLoopback('127.0.0.1'); // true
- * @throws Never.
- */
+/** Whether only this machine can reach a server that listens there. */
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 
-/**
- * Whether a server that listens there listens at all addresses of its machine.
- * @example const isEverywhere = isAnyHost('0.0.0.0');
- * @throws Never.
- */
+/** Whether a server that listens there listens at all addresses of its machine. */
 export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 const WORKER_SUFFIX = '/worker';
@@ -34,11 +22,7 @@ export const namesWorker = (address: string): boolean => address.endsWith(WORKER
 export const hostAndPort = (address: string): string =>
   namesWorker(address) ? address.slice(0, -WORKER_SUFFIX.length) : address;
 
-/**
- * Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address.
- * @example const { host, port } = splitAddress('[::1]:6379');
- * @throws Never.
- */
+/** Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address. */
 export function splitAddress(value: string): { readonly host: string; readonly port: number } {
   const split = value.lastIndexOf(':');
   return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(hostAndPort(value).slice(split + 1)) };

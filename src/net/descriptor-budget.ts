@@ -18,11 +18,7 @@ export function reserveDescriptors(count: number | null): void {
   reserve = count;
 }
 
-/**
- * Returns how many connections a port may have at a time: `wanted`, or fewer if file descriptors are short.
- * @example const capacity = descriptorBudget('protocol', 10_000);
- * @throws Never.
- */
+/** Returns how many connections a port may have at a time: `wanted`, or fewer if file descriptors are short. */
 export function descriptorBudget(port: 'links' | 'protocol' | 'admin', wanted: number): number {
   const limit = descriptorLimit();
   const free = limit - (reserve ?? Math.min(MAX_RESERVE, limit / 2));

@@ -50,7 +50,6 @@ const unused: number[] = [];
 
 /**
  * For tests: `count` free ports of 127.0.0.1, which `fetch` accepts, and no other caller gets while this process runs.
- * @example const [port] = await freePorts(1);
  * @throws An Error if no block of 100 ports is free.
  */
 export async function freePorts(count: number): Promise<number[]> {

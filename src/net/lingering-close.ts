@@ -9,11 +9,7 @@ const MAX_MILLIS = 10_000;
 const SILENCE_MILLIS = 500;
 const MAX_BYTES = 1024 * 1024 * 1024;
 
-/**
- * Send all pending data, then close the socket. The socket must allow half-open connections.
- * @example endGently(socket);
- * @throws Never.
- */
+/** Send all pending data, then close the socket. The socket must allow half-open connections. */
 export function endGently(socket: Duplex): void {
   if (socket.destroyed || socket.writableEnded) return;
   let dropped = 0;
@@ -31,8 +27,6 @@ export function endGently(socket: Duplex): void {
 /**
  * For a server that stops: resolves when all `sockets` are closed. Whoever serves one ends it after its last reply. It is closed
  * when that is sent and its client is silent, because a pool may keep an ended connection for ever; at the latest after 10 s.
- * @example await allClosed([socket]);
- * @throws Never.
  */
 export async function allClosed(sockets: Iterable<Socket>): Promise<void> {
   const open = [...sockets].filter((socket) => !socket.destroyed);

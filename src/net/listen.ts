@@ -6,7 +6,6 @@ import type { Security } from './security.ts';
 
 /**
  * Checks that other machines cannot reach `host` without a certificate, unless that is allowed. `what` names the server.
- * @example checkHost('0.0.0.0', 'the mail port', worker.security);
  * @throws BAD_OPTION if they could.
  */
 export function checkHost(host: string, what: string, { credentials, insecure }: Security): void {

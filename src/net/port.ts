@@ -111,9 +111,6 @@ const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
 
 /**
  * Listens for a limited number of TCP connections, with mutual TLS if `security` has credentials.
- * @example
- *   const place = { host: '127.0.0.1', port: 0, security: worker.security };
- *   await openPort({ ...place, capacity: 100, hasLoginTimeout: false, connected: (socket) => socket.end('hello') });
  * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
  */
 export async function openPort(options: PortOptions): Promise<Port> {

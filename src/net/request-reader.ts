@@ -38,22 +38,14 @@ function tick(): void {
   idleClock.setTimer(TICK_MILLIS, tick);
 }
 
-/**
- * Call this before a port opens that uses `readRequests`, since its first client may come during a stall of this process.
- * @example watchForStalls();
- * @throws Never.
- */
+/** Call this before a port opens that uses `readRequests`, since its first client may come during a stall of this process. */
 export function watchForStalls(): void {
   if (ranAt !== null) return;
   ranAt = idleClock.now();
   tick();
 }
 
-/**
- * Whether a request that was just read may have come during a stall of this process, so that its client may have given up.
- * @example if (mayBeOld()) socket.pause();
- * @throws Never.
- */
+/** Whether a request that was just read may have come during a stall of this process, so that its client may have given up. */
 export function mayBeOld(): boolean {
   noteRunning();
   if (turnsLeft > 0) turnsLeft = QUIET_TURNS;
@@ -70,8 +62,6 @@ export interface RequestHandlers {
 
 /**
  * Reads what a client sends, but not what it gave up while this process stood still. `early`: what was read from the socket before.
- * @example readRequests(socket, [], { received: (bytes) => socket.write(bytes), ended: () => socket.end() });
- * @throws Never.
  */
 export function readRequests(socket: Socket, early: readonly Buffer[], { received, ended }: RequestHandlers): void {
   let withheld: Buffer[] = [];

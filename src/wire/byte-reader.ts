@@ -8,18 +8,10 @@ const MAX_HIGH_WORD = 2 ** 21;
 /** V8 keeps texts up to this length flat, and joining their characters is cheaper than a view and a call of `toString`. */
 const MAX_JOINED = 12;
 
-/**
- * The error BAD_FRAME, for bytes that do not follow their format.
- * @example throw badFrame('an unknown kind of query');
- * @throws Never.
- */
+/** The error BAD_FRAME, for bytes that do not follow their format. */
 export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError('BAD_FRAME', `bad frame: ${why}`);
 
-/**
- * Reads a little-endian u32 that lies within `bytes`. For loops over many entries, where a ByteReader costs too much.
- * @example const length = u32At(Uint8Array.of(5, 0, 0, 0), 0);
- * @throws Never.
- */
+/** Reads a little-endian u32 that lies within `bytes`. For loops over many entries, where a ByteReader costs too much. */
 export const u32At = (bytes: Uint8Array, offset: number): number =>
   (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24)) >>> 0;
 
@@ -35,7 +27,6 @@ const recentTexts = new Array<string>(RECENT_TEXTS).fill('');
 
 /**
  * Reads little-endian fields, one after the other, from bytes that need not be trusted.
- * @example const kind = new ByteReader(Uint8Array.of(7)).u8();
  * @throws BAD_FRAME for an invalid value, and for a read past the end.
  */
 export class ByteReader {

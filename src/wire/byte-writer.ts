@@ -5,11 +5,7 @@ import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 
-/**
- * Writes a little-endian u32 that lies within `bytes`.
- * @example putU32(new Uint8Array(4), 0, 42);
- * @throws Never.
- */
+/** Writes a little-endian u32 that lies within `bytes`. */
 export function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -19,7 +15,6 @@ export function putU32(bytes: Uint8Array, offset: number, value: number): void {
 
 /**
  * Writes a little-endian u64 that lies within `bytes`.
- * @example putU64(new Uint8Array(8), 0, 42);
  * @throws RangeError beyond 2^53 - 1.
  */
 export function putU64(bytes: Uint8Array, offset: number, value: number): void {
@@ -32,7 +27,6 @@ const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 /**
  * Writes the fields that a `ByteReader` reads, into a buffer that grows as needed.
- * @example const writer = new ByteWriter(8); writer.u64(42); await client.propose(writer.written());
  * @throws RangeError for a value that does not fit its field.
  */
 export class ByteWriter {

@@ -8,11 +8,11 @@ import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 
 /**
- * How values of one type are written and read.
- * @example
- * const ORDER = codec.struct({ id: codec.u64, items: codec.list(codec.u8, codec.prose(80), 20) });
- * type Order = codec.ValueOf<typeof ORDER>;
- * const order: Order = ORDER.decode(ORDER.encode({ id: 7, items: ['ink'] }));
+ * How values of one type are written and read. For example:
+ *
+ *     const ORDER = codec.struct({ id: codec.u64, items: codec.list(codec.u8, codec.prose(80), 20) });
+ *     type Order = codec.ValueOf<typeof ORDER>;
+ *     const order: Order = ORDER.decode(ORDER.encode({ id: 7, items: ['ink'] }));
  */
 export interface Codec<Value> {
   /** Throws a RangeError if a number does not fit its field. Patterns and bounds are checked only by the reader. */

@@ -21,7 +21,6 @@ const STEP = { literal: 0, command: 1, pack: 2, check: 3 } as const;
 
 /**
  * Writes the plan for `PackStore.assemble`. Each call but `check` adds bytes at the end of the pack.
- * @example const plan = new PackPlan(); plan.fromPack({ pack: 7, offset: 0, length: 4096 }); console.log(plan.written());
  * @throws RangeError for a number that does not fit its field.
  */
 export class PackPlan {

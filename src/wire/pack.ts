@@ -65,11 +65,7 @@ export interface Span<Range> extends PackRange {
   readonly ranges: Range[];
 }
 
-/**
- * Sorts ranges, and joins those with at most 32 KiB between them into spans of at most 1 MiB, or of one range.
- * @example const [span] = spansOf([{ pack: 7, offset: 0, length: 10 }, { pack: 7, offset: 90, length: 10 }]);
- * @throws Never.
- */
+/** Sorts ranges, and joins those with at most 32 KiB between them into spans of at most 1 MiB, or of one range. */
 export function spansOf<Range extends PackRange>(ranges: readonly Range[]): Span<Range>[] {
   const [maxGapBytes, maxSpanBytes] = [32 * 1024, 1024 * 1024];
   const spans: Span<Range>[] = [];

@@ -17,10 +17,7 @@ export const FAILING_JOB: AlarmKind = {
   remedy: 'mend what the error names; the server tries again by itself',
 };
 
-/**
- * The alarm of a file that is read again when it changes, and cannot be used as it is now.
- * @example worker.alarms.raise(UNUSABLE_FILE, 'the changed keys are not used', { cause: 'line 3 has no key' });
- */
+/** The alarm of a file that is read again when it changes, and cannot be used as it is now. */
 export const UNUSABLE_FILE: AlarmKind = {
   code: 'unusable-file',
   severity: 'warning',
@@ -28,10 +25,7 @@ export const UNUSABLE_FILE: AlarmKind = {
   remedy: 'correct the file; it is read again by itself',
 };
 
-/**
- * The alarm of a port that turns callers away. `openPort` raises it by itself.
- * @example worker.alarms.raise(FULL_PORT, 'the port for mail is full', { forMillis: 60_000 });
- */
+/** The alarm of a port that turns callers away. `openPort` raises it by itself. */
 export const FULL_PORT: AlarmKind = {
   code: 'full-port',
   severity: 'warning',

@@ -6,8 +6,6 @@ import { FAILING_JOB } from './kinds.ts';
 /**
  * Calls `poll` until `stop`, with a pause of `millis` before each call. From a call that rejects to the next that resolves,
  * `check` shows `failing-job` with the text `failure`.
- * @example periodicJob(worker.alarms, 'mail cannot be sent', 1000, async () => {}).stop();
- * @throws Never.
  */
 export function periodicJob(alarms: Alarms, failure: string, millis: number, poll: () => Promise<void>): PeriodicTask {
   return new PeriodicTask(

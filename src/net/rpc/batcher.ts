@@ -31,21 +31,13 @@ export class Batcher<Batch extends object> {
   #items = 0;
   #isScheduled = false;
 
-  /**
-   * Starts with no batch. There is nothing to close.
-   * @example const batcher = new Batcher<string[]>({ maxBytes: () => 65_536, create: () => [], send: console.log });
-   * @throws Never.
-   */
+  /** Starts with no batch. There is nothing to close. */
   constructor(options: BatcherOptions<Batch>) {
     this.#owner = options;
     this.#maxItems = options.maxItems ?? Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Returns the batch for an item of so many bytes. Add the item to it at once.
-   * @example batcher.batchFor(5, { deadlineMillis: 2000 }).push('add 1');
-   * @throws Never.
-   */
+  /** Returns the batch for an item of so many bytes. Add the item to it at once. */
   batchFor(bytes: number, options: ProposeOptions): Batch {
     // A loop, because `send` may add items itself.
     while (this.#batch !== null && !this.#fits(bytes, options)) this.flush();
@@ -55,11 +47,7 @@ export class Batcher<Batch extends object> {
     return this.#batch;
   }
 
-  /**
-   * Sends the open batch now, if there is one.
-   * @example batcher.flush();
-   * @throws Never.
-   */
+  /** Sends the open batch now, if there is one. */
   flush(): void {
     const batch = this.#batch;
     if (batch === null) return;

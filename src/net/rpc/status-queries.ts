@@ -212,11 +212,7 @@ export function checkAdmitted(asked: readonly Asked[]): void {
 export const scribeStatus = (address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> =>
   askedAt(address, askStatus(address, access)).then(scribeIn);
 
-/**
- * Asks the worker at `host:port` for its status. Null unless a worker answers: also for a refusal.
- * @example const status = await workerStatus('127.0.0.1:7120', { clusterId: cluster.clusterId });
- * @throws Never.
- */
+/** Asks the worker at `host:port` for its status. Null unless a worker answers: also for a refusal. */
 export const workerStatus = (address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> =>
   askedAt(address, askStatus(workerAt(address), access)).then(workerIn);
 

@@ -153,7 +153,6 @@ interface Guarded {
 
 /**
  * A server's key and certificates, and the authorities that it trusts. They follow their files.
- * @example worker.security.credentials?.onChange(() => console.log('renewed'));
  * @throws BAD_CERTIFICATE from the methods that load or check one.
  */
 export class Credentials {

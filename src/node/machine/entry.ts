@@ -3,11 +3,7 @@ import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
 
-/**
- * The `EntryContext` that a worker gives to `apply` for this index, term and timestamp, with the same random numbers.
- * @example const context = new Entry(1, 1, Date.UTC(2030, 0, 1));
- * @throws Never.
- */
+/** The `EntryContext` that a worker gives to `apply` for this index, term and timestamp, with the same random numbers. */
 export class Entry implements BuiltInEntryContext {
   /** The entry's position in the log. */
   readonly index: number;

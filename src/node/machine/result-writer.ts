@@ -143,11 +143,7 @@ export function describeWrong(result: unknown): string {
     : 'something that is not a Uint8Array';
 }
 
-/**
- * Returns the text of a thrown value. State machines may throw any value, not only an Error.
- * @example console.log(textOf(error));
- * @throws Never.
- */
+/** Returns the text of a thrown value. State machines may throw any value, not only an Error. */
 export function textOf(thrown: unknown): string {
   try {
     return thrown instanceof Error ? String(thrown.message) : String(thrown);

@@ -105,7 +105,6 @@ function whyNotNative(choice: TransportChoice, { credentials }: Security): strin
 
 /**
  * Loads uWebSockets.js for a port. Null if Node.js is to serve instead.
- * @example const uws = await chooseUws('auto');
  * @throws BAD_OPTION if `choice` is `uws` and the library does not load.
  */
 export async function chooseUws(choice: TransportChoice): Promise<Uws | null> {

@@ -30,7 +30,6 @@ export async function loadUws(): Promise<Uws | Error> {
 
 /**
  * Has an app of uWebSockets.js listen. Port 0 picks a free one. `stop` ends the listening, and leaves connections open.
- * @example const uws = await chooseUws('auto'); if (uws) await listenOn(uws, uws.App(), '127.0.0.1', 0);
  * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
  */
 export async function listenOn(
