@@ -47,7 +47,7 @@ export const oneOf = (...choices: readonly unknown[]): Rule =>
   rule(`one of ${choices.join(', ')}`, (value) => choices.includes(value));
 
 /** Recognizes an object by its methods, because `instanceof` fails for one from another realm, as in some test runners. */
-const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
+export const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
   rule(expected, (value) => {
     for (const method of methods) if (typeof (value as Record<string, unknown>)?.[method] !== 'function') return false;
     return true;
@@ -62,33 +62,6 @@ export const TIME = rule('a Date, or whole milliseconds since 1970', (value) => 
   const millis = typeof value === 'object' ? value?.valueOf() : value;
   return Number.isSafeInteger(millis) && (millis as number) >= 0;
 });
-
-/** Rules for `optionsCheck` and `checkArgument`, and functions that make one. `expected` completes the sentence "give …". */
-export const rules: Readonly<
-  Record<'ANYTHING' | 'BOOLEAN' | 'FUNCTION' | 'INDEX' | 'LOGGER' | 'SIGNAL' | 'TEXT' | 'TIME', Rule>
-> & {
-  integer(min: number, max?: number): Rule;
-  matching(expected: string, pattern: RegExp): Rule;
-  nested(inner: OptionsCheck): Rule;
-  required(optional: Rule): Rule;
-  rule(expected: string, accepts: (value: unknown) => boolean): Rule;
-  withMethods(expected: string, ...methods: readonly string[]): Rule;
-} = {
-  ANYTHING,
-  BOOLEAN,
-  FUNCTION,
-  INDEX,
-  LOGGER,
-  SIGNAL,
-  TEXT,
-  TIME,
-  integer,
-  matching,
-  nested,
-  required,
-  rule,
-  withMethods,
-};
 
 const badOption = (name: string, problem: string): ScriptoriumError =>
   new ScriptoriumError('BAD_OPTION', `${name}: ${problem}`);

@@ -1,7 +1,7 @@
 /** Durable Streams over HTTP for a worker in the user's own program. */
 
 import { silentLogger } from '../../base/log.ts';
-import { optionsCheck, rules } from '../../base/options.ts';
+import { integer, optionsCheck, required, TEXT } from '../../base/options.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 
 /** Where `serveStreams` listens, and whom it lets in. */
@@ -35,10 +35,10 @@ export interface StreamsPort {
 }
 
 const checkOptions = optionsCheck<ServeStreamsOptions>({
-  host: rules.required(rules.TEXT),
-  port: rules.required({ ...rules.integer(0, 65_535), expected: 'a port, 0 to 65535' }),
-  tokens: rules.TEXT,
-  certificate: rules.TEXT,
+  host: required(TEXT),
+  port: required({ ...integer(0, 65_535), expected: 'a port, 0 to 65535' }),
+  tokens: TEXT,
+  certificate: TEXT,
 });
 
 /**

@@ -3,7 +3,7 @@
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
-import { checkArgument, optionsCheck, rules } from '../../base/options.ts';
+import { ANYTHING, BOOLEAN, checkArgument, integer, LOGGER, optionsCheck } from '../../base/options.ts';
 import { figuresOf } from '../../net/status/services.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
@@ -101,12 +101,12 @@ export interface TestCluster<Of extends Machine = Machine> {
 }
 
 const checkOptions = optionsCheck<TestClusterOptions>({
-  realTime: rules.BOOLEAN,
-  settings: rules.ANYTHING,
-  services: rules.ANYTHING, // the workers check them
-  logger: rules.LOGGER,
+  realTime: BOOLEAN,
+  settings: ANYTHING,
+  services: ANYTHING, // the workers check them
+  logger: LOGGER,
 });
-const checkDeployOptions = optionsCheck<Pick<TestClusterOptions, 'settings'>>({ settings: rules.ANYTHING });
+const checkDeployOptions = optionsCheck<Pick<TestClusterOptions, 'settings'>>({ settings: ANYTHING });
 /** The last time that a `Date` can hold. */
 const LAST_MILLIS = 8.64e15;
 
@@ -160,7 +160,7 @@ export async function testCluster<Of extends Machine = Machine>(
       },
       advance: (millis) =>
         advances.run(() => {
-          checkArgument('millis', millis, rules.integer(0, LAST_MILLIS - clock.nowMillis));
+          checkArgument('millis', millis, integer(0, LAST_MILLIS - clock.nowMillis));
           return clock.advance(millis, timers);
         }),
     },

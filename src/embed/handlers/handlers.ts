@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FAILED_REQUEST, SHOWN_MILLIS } from '../../apps/streams/http/calls.ts';
 import { ROOT } from '../../apps/streams/paths.ts';
 import { type Alarms, shown } from '../../base/alarms/alarms.ts';
-import { checkArgument, rules } from '../../base/options.ts';
+import { checkArgument, withMethods } from '../../base/options.ts';
 import type { CallOptions, LogService } from '../../node/client/log-service.ts';
 import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
 import { fromFetch, fromNode, type Incoming } from './incoming.ts';
@@ -20,12 +20,7 @@ import { Registration } from './registry.ts';
 import type { HandlerRequests } from './requests.ts';
 import type { MountedStreams } from './streams.ts';
 
-const REGISTRY = rules.withMethods(
-  'a Registry of prom-client',
-  'registerMetric',
-  'getSingleMetric',
-  'removeSingleMetric',
-);
+const REGISTRY = withMethods('a Registry of prom-client', 'registerMetric', 'getSingleMetric', 'removeSingleMetric');
 const NOT_FOUND = plain(
   404,
   'not executed: there is no such path, or the handler lacks the option `prefix` or `allow`',

@@ -6,7 +6,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import type { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { checkArgument, FUNCTION, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { MAX_STORED_BYTES } from '../format/body.ts';
 import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
@@ -109,16 +109,16 @@ interface GroupAccess {
 const LONGEST_WAIT_MILLIS = 10_000;
 const ANSWER_MILLIS = 5000;
 
-const A_NAME = rules.matching('1 to 200 characters of ASCII without spaces', NAME);
-const CONSUME_RULES = { max: rules.integer(1, 1000), signal: rules.SIGNAL };
+const A_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
+const CONSUME_RULES = { max: integer(1, 1000), signal: SIGNAL };
 const checkConsumeOptions = optionsCheck<ConsumeOptions>(CONSUME_RULES);
-const checkReceiveOptions = optionsCheck<ReceiveOptions>({ ...CONSUME_RULES, waitMillis: rules.integer(0) });
+const checkReceiveOptions = optionsCheck<ReceiveOptions>({ ...CONSUME_RULES, waitMillis: integer(0) });
 const checkGroupOptions = optionsCheck<GroupOptions>({
   ackMillis: ACK_MILLIS,
-  maxPending: rules.integer(1, MAX_PENDING),
-  maxDeliveries: rules.integer(1, 1_000_000),
+  maxPending: integer(1, MAX_PENDING),
+  maxDeliveries: integer(1, 1_000_000),
   deadLetter: A_NAME,
-  from: rules.rule("an index from 1 on, or 'end'", (value) => value === 'end' || rules.integer(1).accepts(value)),
+  from: rule("an index from 1 on, or 'end'", (value) => value === 'end' || integer(1).accepts(value)),
 });
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */
@@ -165,7 +165,7 @@ export class ConsumerGroup<Value = Uint8Array> {
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
    */
   async work(handler: (message: Message<Value>) => unknown, options: WorkOptions<Value> = {}): Promise<void> {
-    checkArgument('handler', handler, rules.FUNCTION);
+    checkArgument('handler', handler, FUNCTION);
     const source = {
       service: this.#access.service,
       description: `group ${this.name} of ${this.#log}`,

@@ -1,7 +1,7 @@
 /** One delivery of a record to a consumer of a group. */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { checkArgument, integer, optionsCheck } from '../../../base/options.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
 import type { Decoder } from './decoder.ts';
@@ -18,8 +18,8 @@ export interface ReleaseOptions {
 export type SendSettlement = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
 
 export const MAX_MILLIS = 30 * 24 * 3600 * 1000;
-export const ACK_MILLIS = rules.integer(1, MAX_MILLIS);
-export const DELAY_MILLIS = rules.integer(0, MAX_MILLIS);
+export const ACK_MILLIS = integer(1, MAX_MILLIS);
+export const DELAY_MILLIS = integer(0, MAX_MILLIS);
 const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: DELAY_MILLIS });
 
 /**

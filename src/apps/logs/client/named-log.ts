@@ -3,7 +3,19 @@
 import { types } from 'node:util';
 import type { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import {
+  checkArgument,
+  FUNCTION,
+  INDEX,
+  integer,
+  matching,
+  nested,
+  optionsCheck,
+  required,
+  rule,
+  SIGNAL,
+  TIME,
+} from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
@@ -96,31 +108,31 @@ export interface Access {
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-const LOG_NAME = rules.matching('1 to 200 characters of ASCII without spaces', NAME);
-const POSITION = rules.integer(0);
-const CURSOR_RULES = { name: rules.required(LOG_NAME), position: rules.required(POSITION) };
+const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
+const POSITION = integer(0);
+const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
-const checkRetention = optionsCheck<Retention>({ maxAgeMillis: rules.integer(1), maxBytes: rules.integer(1) });
-const RECORD = rules.rule('a record, or its logId and index', (value) => typeof value === 'object');
-const FENCE_RULES = { fence: rules.integer(0), basedOn: RECORD };
+const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
+const RECORD = rule('a record, or its logId and index', (value) => typeof value === 'object');
+const FENCE_RULES = { fence: integer(0), basedOn: RECORD };
 const checkFenceOptions = optionsCheck<FenceOptions>(FENCE_RULES);
 const checkAppendOptions = optionsCheck<AppendOptions>({
-  at: rules.INDEX,
+  at: INDEX,
   ...FENCE_RULES,
-  cursor: rules.nested(checkCursorMove),
+  cursor: nested(checkCursorMove),
 });
 const checkReadOptions = optionsCheck<ReadOptions>({
-  from: rules.INDEX,
+  from: INDEX,
   after: RECORD,
-  since: rules.TIME,
-  limit: rules.integer(1, MAX_LIMIT),
+  since: TIME,
+  limit: integer(1, MAX_LIMIT),
 });
 const checkFollowOptions = optionsCheck<FollowOptions>({
-  from: rules.INDEX,
+  from: INDEX,
   after: RECORD,
-  since: rules.TIME,
-  signal: rules.SIGNAL,
+  since: TIME,
+  signal: SIGNAL,
 });
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
@@ -249,7 +261,7 @@ export class NamedLog<Value = Uint8Array> {
     handler: (value: Value, message: Message<Value>) => unknown,
     options: WorkOptions<Value> = {},
   ): Promise<void> {
-    checkArgument('handler', handler, rules.FUNCTION);
+    checkArgument('handler', handler, FUNCTION);
     await this.group(group).work((message) => handler(message.value, message), options);
   }
 

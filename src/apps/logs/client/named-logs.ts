@@ -1,7 +1,7 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
 import { Semaphore } from '../../../base/concurrency.ts';
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { checkArgument, FUNCTION, matching, optionsCheck, withMethods } from '../../../base/options.ts';
 import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
@@ -32,8 +32,8 @@ export interface ListOptions {
   readonly after?: string;
 }
 
-const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
-const PART_OF_NAME = rules.matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
+const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+const PART_OF_NAME = matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
 const checkOptions = optionsCheck<LogsOptions>({ deadlineMillis: CALL_RULES.deadlineMillis });
 const checkListOptions = optionsCheck<ListOptions>({ prefix: PART_OF_NAME, after: PART_OF_NAME });
 
@@ -68,7 +68,7 @@ export class NamedLogs {
    * @throws BAD_OPTION.
    */
   log<Value = Uint8Array>(name: string, decode = asBytes as Decoder<Value>): NamedLog<Value> {
-    checkArgument('decode', decode, rules.FUNCTION);
+    checkArgument('decode', decode, FUNCTION);
     return new NamedLog(name, this.#access, decode);
   }
 

@@ -1,7 +1,7 @@
 /** How far a reader has come in one log. Checks every page, so that the reader never passes over a record unawares. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { optionsCheck, rules } from '../../../base/options.ts';
+import { integer, matching, optionsCheck, required } from '../../../base/options.ts';
 import { logIdAt, type RecordId, restoredEndOf } from '../format/epochs.ts';
 import { NAME } from '../format/names.ts';
 import type { Page, ReadQuery } from '../format/queries.ts';
@@ -10,9 +10,9 @@ import type { Page, ReadQuery } from '../format/queries.ts';
 export const MAX_LIMIT = 2 ** 32 - 1;
 
 const checkRecordId = optionsCheck<RecordId>({
-  log: rules.required(rules.matching('1 to 200 characters of ASCII without spaces', NAME)),
-  logId: rules.required(rules.integer(0)),
-  index: rules.required(rules.integer(0)),
+  log: required(matching('1 to 200 characters of ASCII without spaces', NAME)),
+  logId: required(integer(0)),
+  index: required(integer(0)),
 });
 
 /** The id of a record, which may have further fields. `ownLog` stands in if it names no log. Throws BAD_OPTION. */

@@ -1,7 +1,7 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
 
 import type { ScriptoriumError } from '../../../base/errors.ts';
-import { optionsCheck, rules } from '../../../base/options.ts';
+import { FUNCTION, matching, optionsCheck, rule, SIGNAL, TIME } from '../../../base/options.ts';
 import { logIdAt, type RecordId } from '../format/epochs.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
@@ -46,11 +46,11 @@ export interface PrefixFollowOptions {
 const READ_AHEAD = 8;
 
 export const checkPrefixFollowOptions = optionsCheck<PrefixFollowOptions>({
-  prefix: rules.matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING),
-  after: rules.rule('an iterable of records', (value) => typeof value === 'object' && Symbol.iterator in Object(value)),
-  since: rules.TIME,
-  onGap: rules.FUNCTION,
-  signal: rules.SIGNAL,
+  prefix: matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING),
+  after: rule('an iterable of records', (value) => typeof value === 'object' && Symbol.iterator in Object(value)),
+  since: TIME,
+  onGap: FUNCTION,
+  signal: SIGNAL,
 });
 
 export class PrefixFollower {

@@ -4,7 +4,7 @@ import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { optionsCheck, rules } from '../../../base/options.ts';
+import { FUNCTION, integer, optionsCheck, SIGNAL } from '../../../base/options.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import { DELAY_MILLIS, MAX_MILLIS, type Message } from './message.ts';
 import { retry, type Taken } from './reservation.ts';
@@ -50,10 +50,10 @@ const TOO_LATE =
   'raise ackMillis above the time for which the event loop is blocked or the cluster is away';
 
 const checkWorkOptions = optionsCheck<WorkOptions<never>>({
-  concurrency: rules.integer(1, 1000),
+  concurrency: integer(1, 1000),
   backoffMillis: DELAY_MILLIS,
-  onError: rules.FUNCTION,
-  signal: rules.SIGNAL,
+  onError: FUNCTION,
+  signal: SIGNAL,
 });
 
 export class WorkLoop<Value> {

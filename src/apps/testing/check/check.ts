@@ -3,7 +3,7 @@
  * that it has not run.
  */
 
-import { optionsCheck, rules } from '../../../base/options.ts';
+import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
 import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
 import { releaseWithSettings } from '../../typed/release/with-settings.ts';
@@ -106,12 +106,12 @@ export class MachineCheckError extends Error {
 }
 
 const checkOptions = optionsCheck<CheckOptions>({
-  commands: rules.ANYTHING,
-  queries: rules.ANYTHING,
-  seed: rules.integer(0),
-  runs: rules.integer(1),
-  steps: rules.integer(1, 100_000),
-  settings: rules.ANYTHING,
+  commands: ANYTHING,
+  queries: ANYTHING,
+  seed: integer(0),
+  runs: integer(1),
+  steps: integer(1, 100_000),
+  settings: ANYTHING,
 });
 
 /**

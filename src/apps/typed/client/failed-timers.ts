@@ -1,6 +1,6 @@
 /** What an operator does with timers that have thrown. */
 
-import { checkArgument, rules } from '../../../base/options.ts';
+import { checkArgument, integer, rule } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { TYPED_COMMAND } from '../format/calls.ts';
 import { FAILED_PAGE, FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
@@ -44,8 +44,8 @@ export interface FailedTimers {
   drop(numbers: readonly number[], options?: CallOptions): Promise<number>;
 }
 
-const NUMBER = rules.integer(0);
-const SOME_NUMBERS = rules.rule(
+const NUMBER = integer(0);
+const SOME_NUMBERS = rule(
   'an array with the `number` of up to 10,000 timers',
   (given) => Array.isArray(given) && given.length <= 10_000 && given.every((one) => NUMBER.accepts(one)),
 );

@@ -1,7 +1,7 @@
 /** The client of a typed state machine. It knows the machine's type only, and never runs its code. */
 
 import { onAbort } from '../../../base/abort.ts';
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../../base/options.ts';
 import {
   CALL_RULES,
   type CallOptions,
@@ -90,17 +90,17 @@ export interface MachineClient<Of extends MachineType> {
   readonly failedTimers: FailedTimers;
 }
 
-const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
-const NAME = rules.matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
+const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 /** An application may take names from its own callers. */
 const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
 const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
-const checkWatchOptions = optionsCheck<WatchOptions>({ signal: rules.SIGNAL });
+const checkWatchOptions = optionsCheck<WatchOptions>({ signal: SIGNAL });
 const checkCommandOptions = optionsCheck<CommandOptions>({
   ...CALL_RULES,
-  evenIfFull: rules.BOOLEAN,
-  idempotencyKey: rules.rule(
+  evenIfFull: BOOLEAN,
+  idempotencyKey: rule(
     `a string of 1 to ${MAX_KEY_BYTES} bytes`,
     // In UTF-8, all lone surrogates become one character, so different keys would be the same.
     (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && utf8Length(key) <= MAX_KEY_BYTES,

@@ -1,6 +1,6 @@
 /** Reads the state of a typed state machine without a query of its own. */
 
-import { checkArgument, optionsCheck, rules } from '../../../base/options.ts';
+import { checkArgument, integer, optionsCheck, rule, withMethods } from '../../../base/options.ts';
 import { CALL_RULES, type CallOptions, type LogService } from '../../../node/client/log-service.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
@@ -30,12 +30,12 @@ const STEP = /(?:^|\.)([^.[\]]+)|\[([^"\]]+)\]|\["((?:[^"\\]|\\["\\])*)"\]/gy;
 
 const checkOptions = optionsCheck<StateOptions>({
   ...CALL_RULES,
-  path: rules.rule(
+  path: rule(
     'a path like accounts.ada.holds[0] or users["a@b.org"]',
     (path) => typeof path === 'string' && path.replace(STEP, '') === '',
   ),
-  from: rules.integer(0),
-  limit: rules.integer(1, MAX_PAGE_ENTRIES),
+  from: integer(0),
+  limit: integer(1, MAX_PAGE_ENTRIES),
 });
 
 /** Throws BAD_OPTION. */
@@ -56,7 +56,7 @@ export function stateQuery(options: StateOptions): Uint8Array {
  * @throws BAD_OPTION if nothing is at the path, or the machine is not typed; and what `LogService.read` throws.
  */
 export async function readState(service: LogService, options: StateOptions = {}): Promise<StatePage> {
-  checkArgument('service', service, rules.withMethods('a Client or a WorkerNode', 'read'));
+  checkArgument('service', service, withMethods('a Client or a WorkerNode', 'read'));
   const query = stateQuery(options);
   const { path: _path, from: _from, limit: _limit, ...call } = options;
   return (await ask(service, 'state', query, call)) as StatePage;
