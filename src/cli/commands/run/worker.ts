@@ -259,41 +259,39 @@ async function machineIn(settings: Settings<typeof workerOptions>) {
     : { ...(await machineAt('--machine', machine)), settings: readSettings(settings.machineSettings) };
 }
 
-/** Serves a worker and its further ports until the process is to end. `launch` finds its cluster; null: told to stop before. */
-export async function runWorker(
-  what: 'worker' | 'node',
-  settings: Settings<typeof workerOptions>,
-  log: Logger,
-  launch: (role: WorkerRole) => Promise<Running | null>,
-) {
-  reserveDescriptors(settings.reservedDescriptors ?? null);
-  const { resp, http, admin, archive, startEmptyBeside } = settings;
-  await checkArchiveOptions(archiveIn(settings));
-  const stateMachine = await machineIn(settings);
-  let engine = null as RedisEngine | null;
-  const start = async (place: WorkerPlace): Promise<WorkerNode> => {
+type WorkerSettings = Settings<typeof workerOptions>;
+
+/**
+ * Starts the worker once its cluster is found. A Redis engine needs the cluster's id, so it cannot be opened before that.
+ * The engine is kept here because the command must close it even if the worker then fails to start.
+ */
+class WorkerStarter {
+  readonly #settings: WorkerSettings;
+  readonly #machine: Awaited<ReturnType<typeof machineIn>>;
+  readonly #log: Logger;
+  #engine: RedisEngine | null = null;
+
+  constructor(settings: WorkerSettings, machine: Awaited<ReturnType<typeof machineIn>>, log: Logger) {
+    this.#settings = settings;
+    this.#machine = machine;
+    this.#log = log;
+  }
+
+  /** Null without `--engine`, and until `start` has opened it. */
+  get engine(): RedisEngine | null {
+    return this.#engine;
+  }
+
+  async start(place: WorkerPlace): Promise<WorkerNode> {
+    const settings = this.#settings;
+    const log = this.#log;
+    const { resp, http, admin, sentinel } = settings;
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
-    await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, settings.sentinel], log);
-    engine =
-      settings.engine === undefined || resp === undefined
-        ? null
-        : await (await import('../../../apps/redis/engine.ts')).RedisEngine.open({
-            clusterId: place.clusterId,
-            workerAddress: advertisedBy(place),
-            server: settings.engine,
-            config: settings.engineConfig,
-            users: settings.redisUsers,
-            allowed: settings.engineAllow,
-            timeoutMillis: settings.engineTimeoutMillis,
-            listen: resp,
-            sentinel:
-              settings.sentinel === undefined ? undefined : { listen: settings.sentinel, name: settings.sentinelName },
-            security: place.tls,
-            log,
-          });
+    await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
+    this.#engine = await openEngine(settings, place, log);
     return await launchWorker({
       ...place,
-      machine: engine ?? stateMachine,
+      machine: this.#engine ?? this.#machine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
       retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
@@ -311,67 +309,129 @@ export async function runWorker(
       transport: settings.transport,
       logger: log,
     });
-  };
-  const running = await orStop(launch({ archive, startEmptyBeside, start }), async () => await engine?.close());
+  }
+}
+
+/** Resolves with null without `--engine`. */
+async function openEngine(settings: WorkerSettings, place: WorkerPlace, log: Logger): Promise<RedisEngine | null> {
+  const { engine, resp, sentinel } = settings;
+  if (engine === undefined || resp === undefined) return null;
+  const { RedisEngine } = await import('../../../apps/redis/engine.ts');
+  return await RedisEngine.open({
+    clusterId: place.clusterId,
+    workerAddress: advertisedBy(place),
+    server: engine,
+    config: settings.engineConfig,
+    users: settings.redisUsers,
+    allowed: settings.engineAllow,
+    timeoutMillis: settings.engineTimeoutMillis,
+    listen: resp,
+    sentinel: sentinel === undefined ? undefined : { listen: sentinel, name: settings.sentinelName },
+    security: place.tls,
+    log,
+  });
+}
+
+/** A running worker, and those of its further ports that are open. */
+interface Serving {
+  readonly running: Running;
+  readonly engine: RedisEngine | null;
+  readonly resp?: RespServer | undefined;
+  readonly http?: StreamsServer | undefined;
+  readonly admin?: AdminServer | undefined;
+}
+
+/** Opens the ports that the flags ask for. If one cannot be opened, stops the worker and the ports before it. */
+async function openPorts(settings: WorkerSettings, worker: Serving, log: Logger): Promise<Serving> {
+  const resp = await orStop(openRespPort(settings, worker), () => stopServing(worker));
+  const http = await orStop(openHttpPort(settings, worker, log), () => stopServing({ ...worker, resp }));
+  const admin = await orStop(openAdminPort(settings, worker, http), () => stopServing({ ...worker, resp, http }));
+  return { ...worker, resp, http, admin };
+}
+
+/** Serves the key-value store at `--resp`. An engine listens there by itself. */
+async function openRespPort({ resp }: WorkerSettings, { running, engine }: Serving): Promise<RespServer | undefined> {
+  if (resp === undefined || engine !== null) return undefined;
+  const { startRespServer } = await import('../../../apps/kv/server.ts');
+  return await startRespServer({ ...splitAddress(resp), security: running.node.security, worker: running.node });
+}
+
+async function openHttpPort(
+  settings: WorkerSettings,
+  { running }: Serving,
+  log: Logger,
+): Promise<StreamsServer | undefined> {
+  if (settings.http === undefined) return undefined;
+  const { node } = running;
+  const { startStreamsServer } = await import('../../../apps/streams/server.ts');
+  return await startStreamsServer({
+    ...splitAddress(settings.http),
+    security: node.security,
+    tokens: settings.httpTokens,
+    certificate: settings.httpCertificate,
+    transport: settings.transport,
+    service: node,
+    alarms: node.alarms,
+    log,
+  });
+}
+
+/** The admin pages also report on the HTTP port, if there is one. */
+async function openAdminPort(
+  { admin }: WorkerSettings,
+  { running }: Serving,
+  http: StreamsServer | undefined,
+): Promise<AdminServer | undefined> {
+  if (admin === undefined) return undefined;
+  const pages = running.admin(http === undefined ? {} : { http });
+  return await startAdminServer({ ...splitAddress(admin), security: running.node.security, ...pages });
+}
+
+async function stopServing({ running, engine, resp, http, admin }: Serving): Promise<void> {
+  await admin?.close();
+  await engine?.finish();
+  await resp?.close();
+  await http?.close();
+  await running.stop();
+  await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
+}
+
+/** Serves a worker and its further ports until the process is to end. `launch` finds its cluster; null: told to stop before. */
+export async function runWorker(
+  what: 'worker' | 'node',
+  settings: WorkerSettings,
+  log: Logger,
+  launch: (role: WorkerRole) => Promise<Running | null>,
+) {
+  reserveDescriptors(settings.reservedDescriptors ?? null);
+  const { archive, startEmptyBeside } = settings;
+  await checkArchiveOptions(archiveIn(settings));
+  const starter = new WorkerStarter(settings, await machineIn(settings), log);
+  const closeEngine = async (): Promise<void> => await starter.engine?.close();
+  const running = await orStop(
+    launch({ archive, startEmptyBeside, start: (place) => starter.start(place) }),
+    closeEngine,
+  );
   if (running === null) {
-    await engine?.close();
+    await closeEngine();
     return EXIT.done;
   }
   const { node } = running;
-  const { security } = node;
   const id = node.status().workerId;
-  let redis: RespServer | null = null;
-  let streams: StreamsServer | null = null;
-  let side: AdminServer | null = null;
-  const stop = async (): Promise<void> => {
-    await side?.close();
-    await engine?.finish();
-    await redis?.close();
-    await streams?.close();
-    await running.stop();
-    await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
-  };
-  if (resp !== undefined && engine === null)
-    redis = await orStop(
-      (await import('../../../apps/kv/server.ts')).startRespServer({ ...splitAddress(resp), security, worker: node }),
-      stop,
-    );
-  if (http !== undefined)
-    streams = await orStop(
-      (await import('../../../apps/streams/server.ts')).startStreamsServer({
-        ...splitAddress(http),
-        security,
-        tokens: settings.httpTokens,
-        certificate: settings.httpCertificate,
-        transport: settings.transport,
-        service: node,
-        alarms: node.alarms,
-        log,
-      }),
-      stop,
-    );
-  if (admin !== undefined)
-    side = await orStop(
-      startAdminServer({
-        ...splitAddress(admin),
-        security,
-        ...running.admin(streams === null ? {} : { http: streams }),
-      }),
-      stop,
-    );
+  const serving = await openPorts(settings, { running, engine: starter.engine }, log);
   announce(
     {
       id,
       pid: process.pid,
       client: node.address,
-      resp: (engine ?? redis)?.address ?? null,
-      http: streams?.address ?? null,
-      admin: side?.address ?? null,
+      resp: (serving.engine ?? serving.resp)?.address ?? null,
+      http: serving.http?.address ?? null,
+      admin: serving.admin?.address ?? null,
     },
     settings.json,
     `${what} ${id} listens on ${hostAndPort(node.address)}`,
   );
   log.info({ address: node.address, transport: describeTransport(node.status().links) }, `${what} ready`);
-  await serve(running.ended, stop);
+  await serve(running.ended, () => stopServing(serving));
   return EXIT.done;
 }
