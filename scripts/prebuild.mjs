@@ -15,7 +15,7 @@ const PREBUILDS = join(ROOT, 'prebuilds');
 const GET_ZIG = 'install Zig (https://ziglang.org/download), and put it on the PATH or set ZIG to its path';
 
 /**
- * The addon loader (src/base/addon/binary.ts) finds a binary by the name of its system. The CRC instruction must be allowed
+ * The systems that get a binary, with Zig's options for each. The CRC instruction must be allowed
  * here, although old processors do not have it: crc32c.cc asks the processor before it uses this instruction.
  */
 const SYSTEMS = new Map([
@@ -24,6 +24,14 @@ const SYSTEMS = new Map([
   ['linux-arm64-glibc', ['-target', 'aarch64-linux-gnu.2.31', '-mcpu=baseline+crc']],
   ['linux-arm64-musl', ['-target', 'aarch64-linux-musl', '-mcpu=baseline+crc']],
 ]);
+
+/** Returns the path at which node-gyp-build looks for a system's binary, and makes its folder. */
+function preparePathOf(system) {
+  const [platform, processor, cLibrary] = system.split('-');
+  const folder = join(PREBUILDS, `${platform}-${processor}`);
+  mkdirSync(folder, { recursive: true });
+  return join(folder, `scriptorium.${cLibrary}.node`);
+}
 
 /** Returns the command that runs Zig, or undefined if there is none. */
 function findZig() {
@@ -58,7 +66,7 @@ async function compile([zig, ...first], systems) {
     ...sources,
   ];
   for (const system of systems) {
-    const path = join(PREBUILDS, `${system}.node`);
+    const path = preparePathOf(system);
     await runLong(`compiling ${system}`, zig, [
       ...first,
       'c++',
@@ -76,7 +84,7 @@ function copyOwnBinary() {
   if (!existsSync(built)) throw new StepError('run `npm run setup` first: it builds the binary for this machine');
   const glibc = process.report.getReport().header.glibcVersionRuntime;
   const system = `${process.platform}-${process.arch}-${glibc === undefined ? 'musl' : 'glibc'}`;
-  copyFileSync(built, join(PREBUILDS, `${system}.node`));
+  copyFileSync(built, preparePathOf(system));
   say(`Zig is not found, so the package gets only this machine's binary: ${system}`);
   say(`it serves systems whose C and C++ libraries are at least as new as here${glibc ? ` (glibc ${glibc})` : ''}`);
   say(`for all of ${[...SYSTEMS.keys()].join(', ')}: ${GET_ZIG}`);
@@ -89,7 +97,6 @@ await runScript(async () => {
   const zig = findZig();
   if (zig === undefined && named.length > 0) throw new StepError(`to compile for ${named.join(', ')}, ${GET_ZIG}`);
   rmSync(PREBUILDS, { recursive: true, force: true });
-  mkdirSync(PREBUILDS);
   if (zig === undefined) copyOwnBinary();
   else await compile(zig, named.length > 0 ? named : SYSTEMS.keys());
 });

@@ -23,22 +23,31 @@ const SIM_ENGINE_STAMP = join(ROOT, 'build', 'sim', 'made-from.txt');
 
 // Packages ------------------------------------------------------------------------------------------------------------
 
-/** Whether all packages of the lock file are installed in exactly their versions. Optional packages may be missing. */
-function packagesAreCurrent() {
+/**
+ * The makers of uWebSockets.js publish on no registry, so the lock file has a third party's copy under that name (SECURITY.md).
+ * Only tests and benchmarks of that transport need it. Somebody who merely runs Scriptorium never downloads it.
+ */
+const UWS = 'uWebSockets.js';
+
+/** Whether the packages of the lock file are installed in exactly their versions. Optional packages may be missing. */
+function packagesAreCurrent(toRun) {
   const installedPath = join(ROOT, 'node_modules', '.package-lock.json');
   if (!existsSync(installedPath)) return false;
   const wanted = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')).packages;
   const installed = JSON.parse(readFileSync(installedPath, 'utf8')).packages;
-  return Object.entries(wanted).every(
-    ([path, entry]) =>
-      path === '' || installed[path]?.version === entry.version || (entry.optional && installed[path] === undefined),
-  );
+  return Object.entries(wanted).every(([path, entry]) => {
+    if (path === '') return true; // the project itself
+    const mayBeMissing = entry.optional === true || (toRun && path === `node_modules/${UWS}`);
+    return installed[path] === undefined ? mayBeMissing : installed[path].version === entry.version;
+  });
 }
 
-async function installPackages() {
-  if (packagesAreCurrent()) return;
+async function installPackages(toRun) {
+  if (packagesAreCurrent(toRun)) return;
+  // `npm ci` cannot leave out one package. `npm uninstall --no-save` installs all others of the lock file, and changes no file.
+  const action = toRun ? ['uninstall', '--no-save', UWS] : ['ci'];
   // Skip install scripts: no package needs one, and the addon is built later with clearer errors.
-  const args = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
+  const args = [...action, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
   const npm = process.env.npm_execpath;
   const [command, first] = npm?.endsWith('.js') ? [process.execPath, [npm]] : ['npm', []];
   await runLong('installing packages from the lock file', command, [...first, ...args]);
@@ -153,21 +162,30 @@ async function buildSimulatedEngine() {
 
 // TypeScript ----------------------------------------------------------------------------------------------------------
 
-/** Compiles with `tsc -b`, which does nothing if no source has changed. Skips the tests if they never were compiled. */
+/** Compiles with `tsc -b`, which does nothing if no source has changed. Skips the tests if they never were compiled, or cannot be. */
 async function compileTypeScript(toRun) {
   const isNew = !existsSync(join(ROOT, 'dist', 'tsconfig.tsbuildinfo'));
-  const project = toRun && isNew ? 'tsconfig.run.json' : 'tsconfig.json';
+  const canCompileTests = existsSync(join(ROOT, 'node_modules', UWS));
+  const project = toRun && (isNew || !canCompileTests) ? 'tsconfig.run.json' : 'tsconfig.json';
   const args = [join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'), '-b', project];
   if (isNew && !existsSync(join(ROOT, 'dist', 'run.tsbuildinfo')))
     await runLong('compiling TypeScript', process.execPath, args);
   else run('compiling TypeScript', process.execPath, args);
 }
 
-/** Puts the pages' style beside their compiled scripts. A current copy is left alone: a server may be reading it. */
-function copyStyle() {
-  const [source, copy] = [ROOT, join(ROOT, 'dist')].map((root) => join(root, 'src/ops/web/browser/style.css'));
-  const style = readFileSync(source);
-  if (!existsSync(copy) || !style.equals(readFileSync(copy))) writeFileSync(copy, style);
+/**
+ * Files that the package needs in `dist/` and that the compiler does not put there. `binding.gyp` must not lie at the top of
+ * the package: pnpm would then offer to compile the addon that is already there. `npm run compile` takes it from `dist/`.
+ */
+const COPIED_FILES = ['src/ops/web/browser/style.css', 'binding.gyp'];
+
+/** A current copy is left alone, because a server may be reading it. */
+function copyFiles() {
+  for (const name of COPIED_FILES) {
+    const content = readFileSync(join(ROOT, name));
+    const copy = join(ROOT, 'dist', name);
+    if (!existsSync(copy) || !content.equals(readFileSync(copy))) writeFileSync(copy, content);
+  }
 }
 
 /** Deletes what was compiled from sources that are gone, so that nothing loads it and no package contains it. */
@@ -176,7 +194,7 @@ function deleteLeftovers() {
     const compiled = join(ROOT, 'dist', folder);
     if (!existsSync(compiled)) continue;
     for (const name of readdirSync(compiled, { recursive: true })) {
-      const source = name.replace(/\.(js|js\.map|d\.ts)$/, '.ts');
+      const source = name.replace(/\.(c?)js(\.map)?$/, '.$1ts').replace(/\.d\.(c?)ts$/, '.$1ts');
       if (source !== name && !existsSync(join(ROOT, folder, source))) rmSync(join(compiled, name));
     }
   }
@@ -225,11 +243,11 @@ async function withLock(work) {
 await runScript(() =>
   withLock(async () => {
     const toRun = process.argv.includes('--to-run');
-    await installPackages();
+    await installPackages(toRun);
     await buildNative();
     if (!toRun) await buildSimulatedEngine();
     await compileTypeScript(toRun);
-    copyStyle();
+    copyFiles();
     deleteLeftovers();
   }),
 );

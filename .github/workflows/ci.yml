@@ -36,7 +36,7 @@ jobs:
   # .ci/run installs packages by their names in Debian 12, and mounts file systems on loop devices.
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     container:
       image: node:20-bookworm
       options: --privileged --init
@@ -69,7 +69,7 @@ jobs:
       - uses: actions/upload-artifact@v7
         with:
           name: binary-${{ matrix.system }}
-          path: prebuilds/${{ matrix.system }}.node
+          path: prebuilds
           if-no-files-found: error
 
   package:

@@ -52,7 +52,7 @@ const CASES = [
     name: 'status loads no server',
     args: [PROGRAM, 'status', '--scribes', '127.0.0.1:1'],
     prints: /UNREACHABLE/,
-    unwanted: /piscina|esbuild|\/node\/(scribe|worker)\/node\.js/,
+    unwanted: /piscina|esbuild|@peculiar|\/node\/(scribe|worker)\/node\.js/,
   },
   {
     name: 'a scribe with a settings file loads neither state machines nor benchmarks',
@@ -73,10 +73,10 @@ const CASES = [
     unwanted: /node_modules|\/src\/node\/|\/addon\//,
   },
   {
-    name: 'scriptorium/journal loads no library and no network code',
+    name: 'scriptorium/journal loads no network code, and no library but the finder of its binary',
     args: importing('scriptorium/journal'),
     prints: /DurableLog/,
-    unwanted: /node_modules|\/net\//,
+    unwanted: /node_modules\/(?!node-gyp-build\/)|\/net\//,
   },
 ];
 

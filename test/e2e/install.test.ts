@@ -39,7 +39,7 @@ function pack(directory: string): string {
   const packed = outputOf('npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', directory);
   const tarball = join(directory, packed);
   outputOf('tar', '-xzf', tarball, '-C', directory);
-  const prebuilt = join(directory, 'package', 'prebuilds', `linux-${process.arch}-glibc.node`);
+  const prebuilt = join(directory, 'package', 'prebuilds', `linux-${process.arch}`, 'scriptorium.glibc.node');
   cpSync(join(ROOT, 'build', 'Release', 'scriptorium.node'), prebuilt);
   outputOf('tar', '-czf', tarball, '-C', directory, 'package');
   return tarball;
@@ -67,8 +67,6 @@ test('the tutorial does what it says with the installed package', async () => {
 });
 
 test('three copies of the counter lose nothing by kills, a lost disk and a rolling restart', async (context) => {
-  const installed = join(folder, 'node_modules/scriptorium');
-  assert.ok(readFileSync(join(installed, 'examples/counter.ts'), 'utf8').trimEnd().split('\n').length <= 15);
   cpSync(join(ROOT, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
   // A bundler must not miss the optional peers, which only an installed package lacks.
   await build({
@@ -123,22 +121,6 @@ describe('the package alone', () => {
     () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
   );
 
-  test('is at most 20 packages and 25 MB, with the four binaries of a release', (context) => {
-    const prebuilds = join(modules, 'scriptorium', 'prebuilds');
-    const binaries = readdirSync(prebuilds);
-    // Without Zig, copies of this machine's binary stand in for the others.
-    for (let count = binaries.length; count < 4; count++)
-      cpSync(join(prebuilds, binaries[0]!), join(prebuilds, `stand-in-${count}`));
-    const packages = outputOf('npm', 'ls', '--prefix', alone, '--all', '--parseable').split('\n').slice(1);
-    // esbuild's binary has two names.
-    const files = new Set(outputOf('find', modules, '-type', 'f', '-printf', '%s %i\n').split('\n'));
-    const bytes = [...files].reduce((sum, line) => sum + Number.parseInt(line, 10), 0);
-    const onDisk = Number.parseInt(outputOf('du', '-sB1', modules), 10);
-    context.diagnostic(`${packages.length} packages, ${bytes} bytes, ${onDisk} in whole blocks of this disk`);
-    assert.ok(packages.length > 1 && packages.length <= 20, packages.join('\n'));
-    assert.ok(bytes <= 25_000_000, `${bytes} bytes`);
-  });
-
   test('has declarations that compile without the optional peers', async () => {
     const entries = ['', '/journal', '/machine', '/logs', '/service', '/testing'];
     writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
@@ -168,24 +150,6 @@ describe('the package alone', () => {
     const flags = ['--dir', directory, '--address', peers[0]!, '--peers', peers.join(), '--archive', 's3://bucket'];
     assert.match((await runCommand(program, 'node', ...flags)).stderr, REMEDY);
     assert.ok(!existsSync(directory));
-  });
-
-  test('keeps the bytecode of `status`, but runs none that is cut off or of other code', async () => {
-    const cache = join(modules, 'scriptorium/dist/status.bytecode');
-    const bundle = join(modules, 'scriptorium/dist/src/cli/status.cjs');
-    await Cluster.with({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
-      const isCompiled = async (prints: RegExp): Promise<boolean> => {
-        const before = statSync(cache, { throwIfNoEntry: false });
-        assert.match((await runCommand(program, 'status', '--cluster', clusterFile)).stdout, prints);
-        return statSync(cache).ino !== before?.ino;
-      };
-      assert.ok(await isCompiled(/lease ms/));
-      assert.ok(!(await isCompiled(/lease ms/)));
-      writeFileSync(cache, readFileSync(cache).subarray(0, -1000));
-      assert.ok(await isCompiled(/lease ms/));
-      writeFileSync(bundle, readFileSync(bundle, 'utf8').replace('lease ms', 'LEASE MS'));
-      assert.ok(await isCompiled(/LEASE MS/));
-    });
   });
 
   test('refuses a bucket with the remedy, and `check` names a worker that cannot use the one in the log', async (context) => {

@@ -1,6 +1,6 @@
 /** Next.js and Vercel ship only the files that they can trace. The tracer is installed from the registry. */
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, rmSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -18,8 +18,8 @@ test('a journal works with only the files that @vercel/nft finds', async () => {
   rmSync(installed);
   for (const part of ['package.json', 'dist/src', 'native'])
     cpSync(join(ROOT, part), join(installed, part), { recursive: true });
-  mkdirSync(join(installed, 'prebuilds'));
-  const prebuilt = join(installed, 'prebuilds', `linux-${process.arch}-glibc.node`);
+  cpSync(join(ROOT, 'node_modules/node-gyp-build'), join(base, 'node_modules/node-gyp-build'), { recursive: true });
+  const prebuilt = join(installed, 'prebuilds', `linux-${process.arch}`, 'scriptorium.glibc.node');
   cpSync(join(ROOT, 'build', 'Release', 'scriptorium.node'), prebuilt);
 
   const files: string[] = [...(await nodeFileTrace([entry], { base })).fileList];

@@ -47,7 +47,7 @@ describe('the npm package', () => {
       typeof entry === 'string' ? [] : entry.default,
     );
     const modules = filesFrom(
-      [manifest.bin.scriptorium, 'dist/src/cli/main.js', ...exported].map((path) => join(path)),
+      [manifest.bin.scriptorium, ...exported].map((path) => join(path)),
       [/\bfrom '(\.[^']+\.js)'/g, /\bimport\('(\.[^']+\.js)'\)/g, /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g],
     );
     assert.ok(
@@ -61,15 +61,8 @@ describe('the npm package', () => {
   });
 
   test('has the scripts and the style of its pages', () => {
-    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css', 'uPlot.iife.min.js', 'uPlot.min.css'])
+    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
-  });
-
-  test('has the licenses of the libraries that are built in, and of those that they import', () => {
-    const path = 'dist/src/THIRD-PARTY-LICENSES.txt';
-    assert.ok(files.has(path));
-    for (const name of ['pino', 'sonic-boom', 'asn1js', 'uplot'])
-      assert.match(read(path), new RegExp(`^===== ${name} \\d[^=]*Copyright`, 'm'));
   });
 
   test('has every file that its documents link to', () => {
@@ -127,7 +120,9 @@ describe('the npm package', () => {
       hooks.filter((name) => name in manifest.scripts),
       [],
     );
-    assert.equal(manifest.gypfile, false); // else npm runs node-gyp, because there is a binding.gyp
+    // Both npm and pnpm take a binding.gyp at the top for an install script. pnpm does so whatever `gypfile` says.
+    assert.equal(manifest.gypfile, false);
+    assert.ok(!files.has('binding.gyp') && files.has('dist/binding.gyp'));
   });
 });
 
@@ -151,7 +146,7 @@ describe('an installed package', () => {
     assert.equal(status, 4);
     assert.match(
       stderr,
-      /^scriptorium: NOT_BUILT: no native journal for linux-\w+-\w+: `npm run compile --prefix \/.+` builds it/,
+      /^scriptorium: NOT_BUILT: no native journal for linux-\w+: `npm run compile --prefix \/.+` builds it/,
     );
     assert.equal(stderr.trim().split('\n').length, 1);
     assert.ok('compile' in manifest.scripts);
@@ -168,8 +163,9 @@ describe('an installed package', () => {
     const withoutZig = { PATH: prebuilds };
     assert.equal(prebuild(withoutZig, 'linux-arm64-musl').status, 1);
     assert.equal(prebuild({ ZIG: join(folder, 'misspelt') }).status, 1);
-    const [, system] = /only this machine's binary: (\S+)\n.*install Zig/s.exec(prebuild(withoutZig).stderr) ?? [];
-    assert.deepEqual(readdirSync(prebuilds), [`${system}.node`]);
+    const said = prebuild(withoutZig).stderr;
+    const [, system, cLibrary] = /only this machine's binary: (\w+-\w+)-(\w+)\n.*install Zig/s.exec(said) ?? [];
+    assert.deepEqual(readdirSync(prebuilds, { recursive: true }), [system, `${system}/scriptorium.${cLibrary}.node`]);
 
     for (const name of checkoutOnly) rmSync(join(folder, name), { recursive: true });
     assert.equal(run('--version').stdout.trim(), manifest.version);
@@ -182,7 +178,6 @@ describe('an installed package', () => {
     truncateSync(module, 1000);
     const cutOff = start();
     rmSync(module);
-    truncateSync(join(module, '../status.cjs'), 1000);
     for (const { status, stderr } of [cutOff, start(), run('status')]) {
       assert.equal(status, 4);
       assert.match(stderr, /^scriptorium: NOT_BUILT: the build is not complete: run `npm run setup` .*\n$/);

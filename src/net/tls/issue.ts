@@ -1,31 +1,33 @@
 /**
- * Makes the certificates of a cluster. A certificate names whom it is for as a URI, so a server may move to another host
- * and keep it.
+ * Makes the certificates of a cluster, with the library @peculiar/x509. A certificate names its holder by a URI and not by
+ * a host name, so a server may move to another host and keep its certificate.
+ *
+ * Other files import this one only when they need a new certificate, because the library takes long to load.
  */
-import {
-  createECDH,
-  createHash,
-  createPrivateKey,
-  createPublicKey,
-  generateKeyPair,
-  hkdfSync,
-  type KeyObject,
-  sign,
-  X509Certificate,
-} from 'node:crypto';
+// @peculiar/x509 needs this polyfill, and it must be loaded first.
+import 'reflect-metadata';
+import { createECDH, createPrivateKey, hkdfSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
-import { promisify } from 'node:util';
-import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
-import * as x509 from '@peculiar/asn1-x509';
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  type Extension,
+  type JsonGeneralName,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  PemConverter,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { randomHex } from '../../base/random.ts';
 import { type CertifiedName, uriOf } from './certified-name.ts';
 
-const CURVE = 'prime256v1';
-const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
-const COMMON_NAME = '2.5.4.3';
-const ORGANIZATIONAL_UNIT = '2.5.4.11';
+const KEY = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 const DAY_MILLIS = 24 * 3600 * 1000;
 /** Certificates are valid from an hour ago, because clocks differ. */
 const CLOCK_MILLIS = 3600 * 1000;
@@ -54,7 +56,8 @@ export interface CertificateRequest {
 
 /** Makes a certificate authority that signs its own certificate. */
 export async function createAuthority(clusterId: string, days: number): Promise<CertificateWithKey> {
-  return selfSigned(`Scriptorium cluster ${clusterId.slice(0, 8)}`, await newKey(), validFor(days));
+  const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
+  return await selfSigned(`CN=Scriptorium cluster ${clusterId.slice(0, 8)}`, keys, validFor(days));
 }
 
 /**
@@ -65,30 +68,36 @@ export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWi
   // 128 bits more than the order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
   const bits = Buffer.from(hkdfSync('sha256', secret, '', 'scriptorium: certificate authority 1', 48)).toString('hex');
   const scalar = Buffer.from(((BigInt(`0x${bits}`) % (P256_ORDER - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
-  const curve = createECDH(CURVE);
+  const curve = createECDH('prime256v1');
   curve.setPrivateKey(scalar);
   const point = curve.getPublicKey();
   const open = { kty: 'EC', crv: 'P-256', x: point.toString('base64url', 1, 33), y: point.toString('base64url', 33) };
-  const key = createPrivateKey({ format: 'jwk', key: { ...open, d: scalar.toString('base64url') } });
-  return selfSigned('Scriptorium shared secret', key, ALWAYS);
+  const keys = {
+    publicKey: await webcrypto.subtle.importKey('jwk', open, KEY, true, ['verify']),
+    privateKey: await webcrypto.subtle.importKey('jwk', { ...open, d: scalar.toString('base64url') }, KEY, true, [
+      'sign',
+    ]),
+  };
+  return await selfSigned('CN=Scriptorium shared secret', keys, ALWAYS);
 }
 
-/** Whom a certificate is for, or who signs it. The key is the private one. */
-interface Party {
-  readonly name: x509.Name;
-  readonly key: KeyObject;
-}
-
-function selfSigned(commonName: string, key: KeyObject, validity: Validity): CertificateWithKey {
-  const self = { name: new x509.Name([attribute(COMMON_NAME, commonName)]), key };
-  return certify(self, self, validity, [
-    extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true, pathLenConstraint: 0 }), true),
-    extension(
-      x509.id_ce_keyUsage,
-      new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign),
-      true,
-    ),
-  ]);
+async function selfSigned(
+  name: string,
+  keys: webcrypto.CryptoKeyPair,
+  validity: Validity,
+): Promise<CertificateWithKey> {
+  const certificate = await X509CertificateGenerator.createSelfSigned({
+    name,
+    keys,
+    signingAlgorithm: KEY,
+    ...validity,
+    extensions: [
+      new BasicConstraintsExtension(true, 0, true),
+      new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+      await SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
 /** Signs a certificate for a new key. */
@@ -96,80 +105,51 @@ export async function issueCertificate(
   authority: CertificateWithKey,
   { name, hosts, days }: CertificateRequest,
 ): Promise<CertificateWithKey> {
-  const { tbsCertificate } = AsnConvert.parse(new X509Certificate(authority.certificate).raw, x509.Certificate);
-  const issuer = { name: tbsCertificate.subject, key: createPrivateKey(authority.key) };
-  if (issuer.key.asymmetricKeyType !== 'ec')
-    throw new ScriptoriumError('BAD_CERTIFICATE', "the authority's key is no ECDSA key");
-  const subject = new x509.Name([attribute(COMMON_NAME, name.id), attribute(ORGANIZATIONAL_UNIT, name.role)]);
-  const isServer = name.role === 'scribe' || name.role === 'worker';
-  const usages = [x509.id_kp_clientAuth, ...(isServer ? [x509.id_kp_serverAuth] : [])];
-  const names = [
-    new x509.GeneralName({ uniformResourceIdentifier: uriOf(name) }),
-    ...hosts.map((host) => new x509.GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress: host })),
-  ];
-  return certify({ name: subject, key: await newKey() }, issuer, validFor(days), [
-    extension(x509.id_ce_basicConstraints, new x509.BasicConstraints(), true),
-    extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.digitalSignature), true),
-    extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(usages)),
-    extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(names)),
-    extension(x509.id_ce_authorityKeyIdentifier, new x509.AuthorityKeyIdentifier({ keyIdentifier: idOf(issuer.key) })),
-  ]);
-}
-
-function certify(
-  subject: Party,
-  issuer: Party,
-  validity: Validity,
-  extensions: readonly x509.Extension[],
-): CertificateWithKey {
-  const signatureAlgorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
-  const tbsCertificate = new x509.TBSCertificate({
-    version: x509.Version.v3,
-    // The first digit keeps the number positive, and its encoding without a leading zero.
-    serialNumber: Uint8Array.from(Buffer.from(`4${randomHex(16).slice(1)}`, 'hex')).buffer,
-    signature: signatureAlgorithm,
-    issuer: issuer.name,
-    validity: new x509.Validity(validity),
-    subject: subject.name,
-    subjectPublicKeyInfo: publicPartOf(subject.key),
-    extensions: new x509.Extensions([...extensions, extension(x509.id_ce_subjectKeyIdentifier, idOf(subject.key))]),
+  const issuer = new X509Certificate(authority.certificate);
+  const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
+  const certificate = await X509CertificateGenerator.create({
+    subject: [{ CN: [name.id] }, { OU: [name.role] }],
+    issuer: issuer.subjectName,
+    publicKey: keys.publicKey,
+    signingKey: await signingKeyOf(authority),
+    signingAlgorithm: KEY,
+    ...validFor(days),
+    extensions: await extensionsOf(name, hosts, issuer, keys.publicKey),
   });
-  const signatureValue = Uint8Array.from(sign('sha256', encode(tbsCertificate), issuer.key)).buffer;
-  const signed = encode(new x509.Certificate({ tbsCertificate, signatureAlgorithm, signatureValue }));
-  return {
-    certificate: new X509Certificate(signed).toString(),
-    key: subject.key.export({ type: 'pkcs8', format: 'pem' }).toString(),
-  };
+  return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
-const encode = (value: object): Buffer => Buffer.from(AsnConvert.serialize(value));
+/** Node.js reads the key first, since it knows every form of PEM. An operator may have made the authority with other tools. */
+async function signingKeyOf(authority: CertificateWithKey): Promise<webcrypto.CryptoKey> {
+  const key = createPrivateKey(authority.key);
+  if (key.asymmetricKeyType !== 'ec')
+    throw new ScriptoriumError('BAD_CERTIFICATE', "the authority's key is no ECDSA key");
+  const jwk = key.export({ format: 'jwk' });
+  return await webcrypto.subtle.importKey('jwk', jwk, { ...KEY, namedCurve: String(jwk.crv) }, false, ['sign']);
+}
 
-const newKey = async (): Promise<KeyObject> =>
-  (await promisify(generateKeyPair)('ec', { namedCurve: CURVE })).privateKey;
-
-const publicPartOf = (key: KeyObject): x509.SubjectPublicKeyInfo =>
-  AsnConvert.parse(createPublicKey(key).export({ type: 'spki', format: 'der' }), x509.SubjectPublicKeyInfo);
-
-/** The first method of RFC 5280, 4.2.1.2. A certificate names its authority by this, so it must never change either. */
-const idOf = (key: KeyObject): x509.KeyIdentifier =>
-  new x509.KeyIdentifier(
-    createHash('sha1')
-      .update(Buffer.from(publicPartOf(key).subjectPublicKey))
-      .digest(),
-  );
-
-const extension = (extnID: string, value: object, critical = false): x509.Extension =>
-  new x509.Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
-
-/** Some clients compare names byte by byte, so the type of string belongs to an authority's name. */
-function attribute(type: string, text: string): x509.RelativeDistinguishedName {
-  const value = new x509.AttributeValue(/^[a-z\d .-]*$/i.test(text) ? { printableString: text } : { utf8String: text });
-  return new x509.RelativeDistinguishedName([new x509.AttributeTypeAndValue({ type, value })]);
+async function extensionsOf(
+  name: CertifiedName,
+  hosts: readonly string[],
+  issuer: X509Certificate,
+  publicKey: webcrypto.CryptoKey,
+): Promise<Extension[]> {
+  const isServer = name.role === 'scribe' || name.role === 'worker';
+  const names: JsonGeneralName[] = hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }));
+  return [
+    new BasicConstraintsExtension(false, undefined, true),
+    new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
+    new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth, ...(isServer ? [ExtendedKeyUsage.serverAuth] : [])]),
+    new SubjectAlternativeNameExtension([{ type: 'url', value: uriOf(name) }, ...names]),
+    await SubjectKeyIdentifierExtension.create(publicKey),
+    await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+  ];
 }
 
 function validFor(days: number): Validity {
   const now = systemClock.wallMillis();
-  // X.509 allows no fractions of a second.
-  const at = (millis: number): Date => new Date(millis - (millis % 1000));
-  return { notBefore: at(now - CLOCK_MILLIS), notAfter: at(now + days * DAY_MILLIS) };
+  return { notBefore: new Date(now - CLOCK_MILLIS), notAfter: new Date(now + days * DAY_MILLIS) };
 }
+
+const keyText = async (key: webcrypto.CryptoKey): Promise<string> =>
+  `${PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', key), 'PRIVATE KEY')}\n`;

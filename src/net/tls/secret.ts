@@ -7,7 +7,7 @@ import type { Logger } from '../../base/log.ts';
 import type { Security } from '../security.ts';
 import type { CertifiedName } from './certified-name.ts';
 import { type CertificateFiles, Credentials } from './credentials.ts';
-import { type CertificateRequest, type CertificateWithKey, deriveAuthority, issueCertificate } from './issue.ts';
+import type { CertificateRequest, CertificateWithKey } from './issue.ts';
 
 /** Whoever has seen a certificate can try out secrets at leisure, so a password will not do. */
 const MIN_BYTES = 32;
@@ -39,6 +39,7 @@ export class Secret {
     // Random bytes may happen to end in white space. They must not be too few for that.
     const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
     if (length < MIN_BYTES) throw bad(`has ${length} bytes, and ${MIN_BYTES} are needed`);
+    const { deriveAuthority } = await import('./issue.ts');
     return new Secret(await deriveAuthority(Buffer.from(text.trim(), 'latin1')));
   }
 
@@ -56,6 +57,7 @@ export class Secret {
   }
 
   async issue(request: CertificateRequest): Promise<CertificateFiles> {
+    const { issueCertificate } = await import('./issue.ts');
     const { certificate, key } = await issueCertificate(this.#authority, request);
     return { key, certificates: certificate, bundle: this.#authority.certificate };
   }

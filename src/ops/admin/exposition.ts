@@ -17,8 +17,6 @@ export interface Metric {
   readonly samples: readonly (MetricSample & { readonly metricName?: string })[];
 }
 
-export const EXPOSITION_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
-
 /** The buckets of every histogram end at powers of two: 64 µs, 128 µs and so on up to 16.8 s. */
 const BUCKET_MICROS = Array.from({ length: 19 }, (_, power) => 64 * 2 ** power);
 const MICROS = 1_000_000;
@@ -77,13 +75,4 @@ export function collectorOf({ name, type, help }: Metric, samples: () => Promise
     },
     reset(): void {},
   };
-}
-
-/** The text that Prometheus reads. */
-export async function expositionOf(metrics: readonly Metric[]): Promise<string> {
-  const { Registry } = await import('prom-client');
-  const registry = new Registry();
-  for (const metric of merged(metrics))
-    registry.registerMetric(collectorOf(metric, async () => metric.samples) as never);
-  return await registry.metrics();
 }

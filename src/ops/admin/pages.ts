@@ -3,8 +3,9 @@
  * net/status/status.ts), `/metrics` (for Prometheus), and the dashboard at `/`, which gets its figures from `/cluster`. All of them
  * are read-only. Who may see them is up to the admin port, or to the handler in an application's server.
  */
+import { prometheusContentType, Registry } from 'prom-client';
 import { type Dashboard, makeDashboard } from '../web/dashboard.ts';
-import { EXPOSITION_TYPE, expositionOf, type Metric } from './exposition.ts';
+import { collectorOf, type Metric, merged } from './exposition.ts';
 import { processMetrics } from './metrics.ts';
 import { type Page, pageOf, plain } from './page.ts';
 
@@ -22,6 +23,17 @@ export interface Answers {
 
 const json = (value: object): Page => pageOf(200, 'application/json', `${JSON.stringify(value)}\n`);
 const notReady = (why: string | null): Page => plain(503, `not ready: ${why}`);
+
+/** The text that Prometheus reads. */
+export async function expositionOf(metrics: readonly Metric[]): Promise<string> {
+  const registry = new Registry();
+  for (const metric of merged(metrics)) {
+    const collector = collectorOf(metric, async () => metric.samples);
+    // The library's types admit only its own classes, but a registry takes any object with these members.
+    registry.registerMetric(collector as never);
+  }
+  return await registry.metrics();
+}
 
 let dashboard: Dashboard | null = null;
 
@@ -42,7 +54,11 @@ async function render(path: string, answers: Answers): Promise<Page> {
     case '/status':
       return json(answers.status());
     case '/metrics':
-      return pageOf(200, EXPOSITION_TYPE, await expositionOf([...processMetrics(), ...(await answers.metrics())]));
+      return pageOf(
+        200,
+        prometheusContentType,
+        await expositionOf([...processMetrics(), ...(await answers.metrics())]),
+      );
     case '/cluster': {
       const cluster = answers.cluster();
       return cluster === null ? notReady(answers.whyNotReady()) : json(await cluster);

@@ -9,22 +9,31 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { cLibrary } from '../../base/addon/binary.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { VERSION } from '../../base/version.ts';
 import { S3_SDK } from '../../ops/archive/store/s3-sdk.ts';
 
 const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
+const BUILT_BINARY = 'build/Release/scriptorium.node';
 const NOT_RUN = /\.(?:map|[cm]?ts)$/;
 
-export const OWN_SYSTEM = `${process.platform}-${process.arch}-${cLibrary()}`;
+/** Node.js reports a version of glibc only where it runs on glibc. */
+const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } };
+
+/** This machine's operating system, processor and C library, such as `linux-x64-glibc`. */
+export const OWN_SYSTEM = `${process.platform}-${process.arch}-${header.glibcVersionRuntime ? 'glibc' : 'musl'}`;
+
+/** Where a package keeps the prebuilt binary of a system. The layout is that of the library node-gyp-build. */
+function prebuiltPathOf(system: string): string {
+  const [platform, processor, cLibrary] = system.split('-');
+  return `prebuilds/${platform}-${processor}/scriptorium.${cLibrary}.node`;
+}
 
 /** Returns the path of the native binary for a system, or null. */
 export const addonFor = (system: string): string | null =>
-  [
-    ...(system === OWN_SYSTEM ? [join(PACKAGE, 'build', 'Release', 'scriptorium.node')] : []),
-    join(PACKAGE, 'prebuilds', `${system}.node`),
-  ].find((path) => existsSync(path)) ?? null;
+  [...(system === OWN_SYSTEM ? [join(PACKAGE, BUILT_BINARY)] : []), join(PACKAGE, prebuiltPathOf(system))].find(
+    (path) => existsSync(path),
+  ) ?? null;
 
 interface ArchivedFile {
   readonly path: string;
@@ -134,7 +143,8 @@ export function releasesFor(home: string): (system: string) => Release {
     const archive = tarOf([
       ...['package.json', 'dist/src'].flatMap((path) => filesBelow(join(PACKAGE, path), path)),
       ...[...layOutDependencies()].flatMap(([path, directory]) => filesBelow(directory, path)),
-      ...filesBelow(addonFor(system)!, `prebuilds/${system}.node`),
+      // The host's system is known here, so its binary goes where the loader takes it without guessing the C library.
+      ...filesBelow(addonFor(system)!, BUILT_BINARY),
       { path: 'settings.toml', content: existsSync(settings) ? readFileSync(settings) : new Uint8Array() },
     ]);
     const hash = createHash('sha256').update(archive).digest('hex').slice(0, 12);

@@ -1,5 +1,8 @@
-/** Latency histograms with three significant digits, in the format of HdrHistogram, which many tools read. */
-import { decodeCounts, encodeCounts } from './hdr-format.ts';
+/**
+ * Latency histograms with three significant digits. HdrHistogram's library does the counting and the encoding, so the many
+ * tools that read its format can read our reports.
+ */
+import { build, decodeFromCompressedBase64, encodeIntoCompressedBase64, JsHistogram } from 'hdr-histogram-js';
 
 /** Percentiles in microseconds. */
 export interface Latencies {
@@ -13,57 +16,39 @@ export interface Latencies {
 
 /** Longer waits count as ten minutes. */
 const HIGHEST_MICROS = 600_000_000;
-
-/** Three significant digits take 11 bits. So each doubling of the latency has 2^10 buckets, as in HdrHistogram. */
-const BUCKET_BITS = 10;
-
-function bucketOf(micros: number): number {
-  const shift = Math.max(0, 31 - BUCKET_BITS - Math.clz32(micros));
-  return (shift << BUCKET_BITS) + (micros >> shift);
-}
-
-function lowestMicrosOf(bucket: number): number {
-  const shift = Math.max(0, (bucket >> BUCKET_BITS) - 1);
-  return (bucket - (shift << BUCKET_BITS)) << shift;
-}
-
-const highestMicrosOf = (bucket: number): number => lowestMicrosOf(bucket + 1) - 1;
-
-const BUCKETS = bucketOf(HIGHEST_MICROS) + 1;
+const SIGNIFICANT_DIGITS = 3;
+/** A long run can put more than 2^32 calls into one bucket. */
+const BITS_PER_COUNT = 64;
 
 export class LatencyHistogram {
-  readonly #counts = new Float64Array(BUCKETS);
-  #count = 0;
+  readonly #micros = build({
+    bitBucketSize: BITS_PER_COUNT,
+    autoResize: false,
+    highestTrackableValue: HIGHEST_MICROS,
+    numberOfSignificantValueDigits: SIGNIFICANT_DIGITS,
+  });
 
   record(millis: number, count = 1): void {
-    this.#counts[bucketOf(Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000))))]! += count;
-    this.#count += count;
+    const micros = Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000)));
+    this.#micros.recordValueWithCount(micros, count);
   }
 
   /** Adds all latencies of another histogram. This is exact, whereas percentiles must never be averaged. */
   add(other: LatencyHistogram): void {
-    for (let bucket = 0; bucket < BUCKETS; bucket += 1) this.#counts[bucket]! += other.#counts[bucket]!;
-    this.#count += other.#count;
+    this.#micros.add(other.#micros);
   }
 
   reset(): void {
-    this.#counts.fill(0);
-    this.#count = 0;
+    this.#micros.reset();
   }
 
   get count(): number {
-    return this.#count;
+    return this.#micros.totalCount;
   }
 
   /** Returns a percentile in microseconds; 0 if nothing was recorded. */
   percentile(percent: number): number {
-    // A product that should be whole may come out a little above.
-    let left = Math.max(1, Math.ceil((percent / 100) * this.#count * (1 - Number.EPSILON)));
-    for (let bucket = 0; bucket < BUCKETS; bucket += 1) {
-      left -= this.#counts[bucket]!;
-      if (left <= 0) return highestMicrosOf(bucket);
-    }
-    return 0;
+    return this.#micros.getValueAtPercentile(percent);
   }
 
   summary(): Latencies {
@@ -79,11 +64,22 @@ export class LatencyHistogram {
 
   /** All counts as text, in HdrHistogram's compressed format V2. */
   encoded(): string {
-    return encodeCounts(this.#counts, HIGHEST_MICROS);
+    return encodeIntoCompressedBase64(this.#micros);
   }
 }
 
-/** Returns each recorded latency in microseconds with the number of calls, in ascending order. Throws if it is no histogram. */
+/**
+ * Reads the text of `LatencyHistogram.encoded`. Returns each recorded latency in microseconds with the number of calls, in
+ * ascending order. Throws if the text is no such histogram.
+ */
 export function countsOf(encoded: string): { readonly micros: number; readonly count: number }[] {
-  return decodeCounts(encoded, BUCKETS).map(({ bucket, count }) => ({ micros: highestMicrosOf(bucket), count }));
+  const histogram = decodeFromCompressedBase64(encoded, BITS_PER_COUNT);
+  if (!(histogram instanceof JsHistogram) || histogram.numberOfSignificantValueDigits !== SIGNIFICANT_DIGITS)
+    throw new TypeError(`this is no histogram with ${SIGNIFICANT_DIGITS} significant digits`);
+  const counts = [];
+  for (let bucket = 0; bucket < histogram.countsArrayLength; bucket += 1) {
+    const count = histogram.getCountAtIndex(bucket);
+    if (count > 0) counts.push({ micros: histogram.highestEquivalentValue(histogram.valueFromIndex(bucket)), count });
+  }
+  return counts;
 }

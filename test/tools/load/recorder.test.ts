@@ -1,7 +1,7 @@
 /** What a recorder makes of acknowledgements at known times. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { build, decodeFromCompressedBase64, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
+import { build, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { countsOf, LatencyHistogram } from '../../../src/tools/load/latencies.ts';
 import { type Recorded, Recorder } from '../../../src/tools/load/recorder.ts';
 
@@ -80,22 +80,30 @@ describe('the recorder', () => {
   });
 });
 
-test("HdrHistogram's library has the same percentiles, and each reads what the other writes", () => {
-  const [ours, library] = [new LatencyHistogram(), build({ highestTrackableValue: 600_000_000 })];
-  assert.equal(decodeFromCompressedBase64(ours.encoded()).totalCount, 0);
-  const edges = Array.from({ length: 28 }, (_, bit) => [-1, 0, 1].map((beside) => 2 ** (bit + 1) + beside));
-  const between = Array.from({ length: 2000 }, (_, step) => Math.round(1.01 ** step));
-  for (const micros of [...edges.flat(), ...between, 600_000_000, ...Array(17_915).fill(77)]) {
-    ours.record(micros / 1000);
-    library.recordValue(micros);
-    if (library.totalCount % 1000 !== 0) continue;
-    for (const percent of [50, 90, 99, 99.9, 99.99, 100])
-      assert.equal(ours.percentile(percent), library.getValueAtPercentile(percent), `${percent} of ${ours.count}`);
-  }
-  const theirs = encodeIntoCompressedBase64(library);
-  assert.equal(encodeIntoCompressedBase64(decodeFromCompressedBase64(ours.encoded())), theirs);
-  assert.deepEqual(countsOf(theirs), countsOf(ours.encoded()));
-  assert.deepEqual(countsOf(theirs).at(-1), { micros: library.getValueAtPercentile(100), count: 1 });
-  const coarse = encodeIntoCompressedBase64(build({ numberOfSignificantValueDigits: 2 }));
-  for (const other of ['', theirs.slice(0, 100), coarse]) assert.throws(() => countsOf(other));
+describe('an encoded histogram', () => {
+  test('gives back each latency with its count, to three digits', () => {
+    const histogram = new LatencyHistogram();
+    histogram.record(0.077, 2 ** 33);
+    histogram.record(5);
+    assert.deepEqual(countsOf(histogram.encoded()), [
+      { micros: 77, count: 2 ** 33 },
+      { micros: 5003, count: 1 },
+    ]);
+  });
+
+  test('can be empty', () => {
+    assert.deepEqual(countsOf(new LatencyHistogram().encoded()), []);
+  });
+
+  test('counts a wait of more than ten minutes as ten minutes', () => {
+    const histogram = new LatencyHistogram();
+    histogram.record(3_600_000);
+    near(countsOf(histogram.encoded())[0]!.micros, 600_000_000);
+  });
+
+  test('is refused if it is cut off, or has another precision', () => {
+    const coarse = encodeIntoCompressedBase64(build({ numberOfSignificantValueDigits: 2 }));
+    const cutOff = new LatencyHistogram().encoded().slice(0, 24);
+    for (const text of ['', cutOff, coarse]) assert.throws(() => countsOf(text));
+  });
 });
