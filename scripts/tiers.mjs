@@ -163,6 +163,6 @@ export const needsQuiet = (file) => isAmong(QUIET, file);
 
 export const startOrderOf = (file) => [...LONGEST, file].findIndex((name) => isNamed(name, file));
 
-export const usesRegistry = (file) => isAmong(['e2e/install', 'platforms/traced'], file);
+export const usesRegistry = (file) => isAmong(['e2e/install', 'e2e/package-managers', 'platforms/traced'], file);
 
 export const NAMES = [...Object.values(FILES).flat(), ...LONGEST, ...WAITING, ...QUIET];

@@ -89,7 +89,7 @@ jobs:
       - run: npm run setup
       # The script `prepack` would replace the four binaries with this machine's.
       - run: npm pack --ignore-scripts
-      - run: TARBALL=$(echo scriptorium-*.tgz) npm test -- e2e/install
+      - run: TARBALL=$(echo scriptorium-*.tgz) npm test -- e2e/install e2e/package-managers
       - uses: actions/upload-artifact@v7
         with:
           name: package

@@ -4,19 +4,9 @@
  */
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { join, resolve } from 'node:path';
+import { spawn } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'esbuild';
@@ -30,37 +20,15 @@ import { ROOT } from '../harness/root.ts';
 import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
-
-const outputOf = (program: string, ...args: readonly string[]): string =>
-  execFileSync(program, args, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
-
-/** Packs without the script `prepack`, which would compile into the checkout while other tests run from it. */
-function pack(directory: string): string {
-  const packed = outputOf('npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', directory);
-  const tarball = join(directory, packed);
-  outputOf('tar', '-xzf', tarball, '-C', directory);
-  const prebuilt = join(directory, 'package', 'prebuilds', `linux-${process.arch}`, 'scriptorium.glibc.node');
-  cpSync(join(ROOT, 'build', 'Release', 'scriptorium.node'), prebuilt);
-  outputOf('tar', '-czf', tarball, '-C', directory, 'package');
-  return tarball;
-}
-
-/** A directory for the PATH that has only Node.js, npm, a shell and the tools that the tutorial calls. */
-function makePath(directory: string): string {
-  mkdirSync(directory, { recursive: true });
-  symlinkSync(process.execPath, join(directory, 'node'));
-  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'rm', 'sleep', 'tail'])
-    symlinkSync(outputOf('which', name), join(directory, name));
-  return directory;
-}
+import { outputOf, packageToTry, pathWithoutCompiler } from './packed.ts';
 
 const scratch = temporaryDirectory();
 /** The tutorial installs the package here. */
 const folder = join(scratch, 'empty');
-const tarball = resolve(process.env.TARBALL ?? pack(scratch));
+const tarball = packageToTry(scratch);
 
 test('the tutorial does what it says with the installed package', async () => {
-  const env = { ...process.env, PATH: makePath(join(scratch, 'bin')) };
+  const env = { ...process.env, PATH: pathWithoutCompiler(join(scratch, 'bin')) };
   mkdirSync(folder);
   const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);

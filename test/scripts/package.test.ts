@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -63,6 +64,16 @@ describe('the npm package', () => {
   test('has the scripts and the style of its pages', () => {
     for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
+  });
+
+  test('has only code that was compiled from src/, and no copy of a library', () => {
+    const compiled = [...files].filter((path) => /^dist\/.*\.[cm]?js$/.test(path));
+    assert.ok(compiled.includes('dist/src/index.js'), 'the search finds too little');
+    const sourceOf = (path: string): string => join(ROOT, path.replace(/^dist\//, '').replace(/js$/, 'ts'));
+    assert.deepEqual(
+      compiled.filter((path) => !existsSync(sourceOf(path))),
+      [],
+    );
   });
 
   test('has every file that its documents link to', () => {

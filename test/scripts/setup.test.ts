@@ -1,8 +1,18 @@
 /** `scripts/setup.mjs` on copies of this checkout whose packages are linked in. */
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -79,6 +89,31 @@ describe('setup', { timeout: 120_000 }, () => {
     rmSync(join(copy, 'src', 'gone.ts'));
     assert.equal((await setup()).code, 0);
     assert.deepEqual(existing('src/gone.js', 'test/some.test.js'), ['test/some.test.js']);
+  });
+
+  test('installs the copy of uWebSockets.js for the tests, but not to run the program', async () => {
+    const project = join(copy, 'small-project');
+    const packed = (name: string): string => {
+      const folder = join(copy, 'packages', name);
+      mkdirSync(folder, { recursive: true });
+      writeFileSync(join(folder, 'package.json'), JSON.stringify({ name, version: '1.0.0' }));
+      return `file:${join(folder, execFileSync('npm', ['pack', '--silent'], { cwd: folder, encoding: 'utf8' }).trim())}`;
+    };
+    const devDependencies = { 'uWebSockets.js': packed('transport'), other: packed('other') };
+    cpSync(join(ROOT, 'scripts'), join(project, 'scripts'), { recursive: true });
+    writeFileSync(join(project, 'package.json'), JSON.stringify({ devDependencies }));
+    execFileSync('npm', ['install', '--package-lock-only', '--silent', '--no-audit'], { cwd: project });
+    const lock = readFileSync(join(project, 'package-lock.json'), 'utf8');
+    // The set-up ends with an error after the installation, since this project has no compiler for TypeScript.
+    const installedBy = (...args: readonly string[]): string[] => {
+      spawnSync(process.execPath, [join(project, 'scripts', 'setup.mjs'), ...args]);
+      return readdirSync(join(project, 'node_modules')).filter((name) => !name.startsWith('.'));
+    };
+
+    assert.deepEqual(installedBy('--to-run'), ['other']);
+    assert.equal(readFileSync(join(project, 'package-lock.json'), 'utf8'), lock);
+    assert.deepEqual(installedBy(), ['other', 'uWebSockets.js']);
+    assert.deepEqual(installedBy('--to-run'), ['other', 'uWebSockets.js']);
   });
 
   test('takes over the turn of a setup that died', async () => {
