@@ -1,5 +1,5 @@
 /** An engine that throws dice, which no state machine may. Give `new Dice()` to `startWorker` as the option `machine`. */
-import { randomInt } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
 import type {
   Engine,
   EngineBatch,
@@ -10,6 +10,8 @@ import type {
   StateCopy,
 } from 'scriptorium/service';
 
+const hashOf = (throws: readonly number[]): Buffer => createHash('sha256').update(Uint8Array.from(throws)).digest();
+
 /** A throw counts only when it comes back from the log, so this state never has what is not committed. */
 export class DiceServer implements EngineServer {
   readonly version = '1';
@@ -17,11 +19,19 @@ export class DiceServer implements EngineServer {
   readonly throws: number[] = [];
   log: EngineLog | null = null;
   #base: SnapshotBase | null = null;
+  /** The throws that this server has appended, and that have not come back yet. */
+  #uncommitted: number[] = [];
+
+  get #term(): number {
+    return this.#base?.id.term ?? 0;
+  }
 
   /** Undefined if it may not execute commands now. */
   throwDie(): number | undefined {
-    const [term, pips] = [this.#base?.id.term ?? 0, randomInt(1, 7)];
-    return this.log?.append(term, Uint8Array.of(pips)) === true ? pips : undefined;
+    const pips = randomInt(1, 7);
+    if (this.log?.append(this.#term, Uint8Array.of(pips)) !== true) return undefined;
+    this.#uncommitted.push(pips);
+    return pips;
   }
 
   async restore(blocks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -35,9 +45,23 @@ export class DiceServer implements EngineServer {
 
   async apply(batches: readonly EngineBatch[]): Promise<void> {
     for (const { entries, base } of batches) {
-      for (const entry of entries) this.throws.push(...entry);
+      if (base.id.term !== this.#term) this.#uncommitted = [];
+      for (const entry of entries) {
+        this.throws.push(...entry);
+        this.#uncommitted.shift();
+      }
       this.#base = base;
     }
+  }
+
+  /** The checkpoint comes behind all that was appended, so its hash must cover the throws that are not committed yet. */
+  async logCheckpoints(): Promise<void> {
+    const hash = hashOf([...this.throws, ...this.#uncommitted]);
+    if (this.log?.appendCheckpoint(this.#term, hash) === false) this.log.requestCheckpoints();
+  }
+
+  async verifyCheckpoint(hash: Uint8Array): Promise<string | null> {
+    return hashOf(this.throws).equals(hash) ? null : 'its throws';
   }
 
   async copy(): Promise<StateCopy> {

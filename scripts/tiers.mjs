@@ -35,7 +35,6 @@ const FILES = {
     'net/tls',
     'node/worker/deploys',
     'node/worker/node',
-    'node/worker/state-comparison',
     'node/worker/upgrade',
   ],
   system: [
@@ -69,6 +68,7 @@ const FILES = {
     'node/machine/host',
     'node/scribe/objects',
     'node/scribe/packs',
+    'node/worker/divergence',
     'node/worker/small-state',
     'node/worker/snapshots',
     'node/worker/unfit-workers',

@@ -82,7 +82,9 @@ export type ReplayNote =
   /** The leader's checkpoint at the mark in the entry `index`. */
   | { readonly kind: 'checkpoint'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /** Another version of Node.js takes over. The snapshot up to `index` is truer than what that has computed from the log. */
-  | { readonly kind: 'snapshot'; readonly index: Index };
+  | { readonly kind: 'snapshot'; readonly index: Index }
+  /** The checkpoint of an engine: hashes of some of its state after the entries before this one, in the engine's own format. */
+  | { readonly kind: 'engine'; readonly hashes: Uint8Array };
 
 /** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */
 export interface RestoreMark {

@@ -8,8 +8,7 @@ import { ROOT } from '../harness/root.ts';
 /** For each warning that a file logs by itself: the code of the alarm that shows the same, or why none is needed. */
 const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'apps/logs/server/tiers/packer.ts': ['failing-packing'],
-  'apps/redis/comparison/service.ts': ['different-states'],
-  'apps/redis/host.ts': ['different-states'],
+  'apps/redis/host.ts': ['rebuilt-engine'],
   'apps/redis/process/health-check.ts': ['it is mended already'],
   'apps/redis/process/server.ts': ['crash-loop'],
   'cli/logger.ts': ['it marks a gap in the log itself'],
@@ -26,7 +25,6 @@ const LOGGED: Readonly<Record<string, readonly string[]>> = {
   'node/worker/driver.ts': ['fenced-scribe'],
   'node/worker/health/memory-watch.ts': ['full-memory'],
   'node/worker/health/readiness.ts': ['silent-server', 'no-quorum', 'worker-not-ready'],
-  'node/worker/health/state-comparison.ts': ['different-states'],
   'node/worker/hosts.ts': Array(2).fill('the caller gets the error, which may be a refusal'),
   'node/worker/node.ts': ['the worker ends', 'crash-loop', 'worker-not-ready'],
   'node/worker/placement/scribe-watch.ts': Array(3).fill('pending-replacement'),

@@ -26,6 +26,8 @@ const PREVIOUS: { vectors: Record<string, string>; errors: ErrorCode[] } = JSON.
   readFileSync(new URL(`../../../test/golden/protocol-${PROTOCOL_MIN}.json`, import.meta.url), 'utf8'),
 );
 const HANDSHAKE = ['hello', 'welcome', 'refusal'];
+/** The previous build takes these for the load of a benchmark, and passes them over. So its links may carry them. */
+const PASSED_OVER = ['batch-note-engine'];
 const NEWER = BATCHES['configuration-archive'];
 const NEWER_SNAPSHOT = {
   ...SNAPSHOT,
@@ -49,7 +51,8 @@ describe('P39: the previous protocol', () => {
         ([name, batch]) => [`batch-${name}`, protocolOf({ ...MESSAGES.append, batches: [batch] })] as const,
       ),
     ];
-    for (const [name, protocol] of since) assert.equal(protocol === PROTOCOL_MIN, name in PREVIOUS.vectors, name);
+    for (const [name, protocol] of since)
+      assert.equal(protocol === PROTOCOL_MIN, name in PREVIOUS.vectors || PASSED_OVER.includes(name), name);
   });
 
   it('has just the error codes that the table gives it', () => {

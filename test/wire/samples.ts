@@ -89,6 +89,7 @@ export const BATCHES = {
   configuration: encodeConfigurationBatch(place(8, 45), configuration),
   restoreMark: encodeRestoreMark(place(8, 2 ** 33), { lastIndex: 45, holds: true }),
   'note-mark': encodeNoteBatch(place(8, 46), { kind: 'mark', nodeMajor: 24 }),
+  'note-engine': encodeNoteBatch(place(8, 48), { kind: 'engine', hashes: Buffer.from('hashes') }),
   'note-checkpoint': encodeNoteBatch(place(8, 47), { kind: 'checkpoint', index: 46, results: 7, digest: 'a\ud83d' }),
   'note-snapshot': encodeNoteBatch(place(8, 48), { kind: 'snapshot', index: 47 }),
   skip: encodeSkipBatch(place(8, 46), 42),

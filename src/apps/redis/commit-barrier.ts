@@ -30,6 +30,8 @@ export interface CommitBarrierOptions {
   readonly repair?: Pick<Repair, 'catchUp' | 'see' | 'isDue' | 'run'>;
   /** Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
+  /** The same for a checkpoint. */
+  appendCheckpoint(hashes: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
   confirm(): Promise<void>;
   /** Called when the effects up to `offset` are committed. */
@@ -49,9 +51,12 @@ export interface Mark {
 
 interface Marked {
   readonly offset: number;
-  /** Gives an entry to be logged at the offset. Called when `repair` has seen the effects up to there. */
-  readonly entry?: () => Uint8Array | null;
+  /** Gives the hashes for a checkpoint at the offset. Called when `repair` has seen the effects up to there. */
+  readonly checkpoint?: () => Uint8Array | null;
 }
+
+/** What is to be appended to the log: effects, or a checkpoint. */
+type Entry = Uint8Array | { readonly hashes: Uint8Array };
 
 interface Round {
   readonly offset: number;
@@ -74,7 +79,7 @@ export class CommitBarrier {
   #committed: number;
   #moreReceived: (() => void) | null = null;
   #isAsking = false;
-  #unsent: Uint8Array[];
+  #unsent: Entry[];
   #uncommitted: Round[];
   #unreleased: Round[] = [];
   #cancelRetry: (() => void) | null = null;
@@ -123,7 +128,7 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  /** Notes that the oldest entry that was appended is committed. */
+  /** Notes that the oldest entry or checkpoint that was appended is committed. */
   entryCommitted(): void {
     (this.#uncommitted[0] as Round).uncommittedEntries -= 1;
     this.#send();
@@ -150,13 +155,18 @@ export class CommitBarrier {
     this.#releases = [];
     // The replies get a round of their own. The server may hand out a copy that it began before they came.
     const marked = mark === null ? null : await mark.make(this.#cut);
-    if (marked !== null) await this.#begin(marked.offset, [], mark, marked.entry);
+    if (marked !== null) await this.#begin(marked.offset, [], mark, marked.checkpoint);
     await this.#begin(await this.#options.askOffset(), releases, null);
     this.#isAsking = false;
     this.#askSoon();
   }
 
-  async #begin(end: number, releases: Round['releases'], mark: Mark | null, last?: Marked['entry']): Promise<void> {
+  async #begin(
+    end: number,
+    releases: Round['releases'],
+    mark: Mark | null,
+    checkpoint?: Marked['checkpoint'],
+  ): Promise<void> {
     const { repair, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
     if (mark === null && repair?.isDue === true && !this.#isOver) {
@@ -166,10 +176,10 @@ export class CommitBarrier {
     }
     if (this.#isOver) return;
     const offset = this.#cut;
-    const entries: Uint8Array[] =
+    const entries: Entry[] =
       effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
-    const entry = last?.() ?? null;
-    if (entry !== null) entries.push(entry);
+    const hashes = checkpoint?.() ?? null;
+    if (hashes !== null) entries.push({ hashes });
     const isConfirmed = entries.length > 0 || releases.length === 0;
     const round = { offset, releases, mark, uncommittedEntries: entries.length, isConfirmed };
     this.#uncommitted.push(round);
@@ -220,7 +230,9 @@ export class CommitBarrier {
 
   #send(): void {
     while (!this.#isOver && this.#unsent.length > 0) {
-      if (this.#options.append(this.#unsent[0] as Uint8Array)) this.#unsent.shift();
+      const entry = this.#unsent[0] as Entry;
+      if ('hashes' in entry ? this.#options.appendCheckpoint(entry.hashes) : this.#options.append(entry))
+        this.#unsent.shift();
       else {
         this.#cancelRetry ??= this.#options.clock.setTimer(RETRY_MILLIS, () => {
           this.#cancelRetry = null;

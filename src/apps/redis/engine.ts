@@ -14,10 +14,8 @@ import { openPort, type Port } from '../../net/port.ts';
 import { watchForStalls } from '../../net/request-reader.ts';
 import { workerStatus } from '../../net/rpc/status-queries.ts';
 import type { Security } from '../../net/security.ts';
-import type { BuiltInContext } from '../../node/worker/built-in-service.ts';
-import type { BuiltInEngine, EngineContext } from '../../node/worker/engine.ts';
+import type { Engine, EngineContext } from '../../node/worker/engine.ts';
 import * as resp from '../resp/encode.ts';
-import { Comparison } from './comparison/service.ts';
 import { policyOf } from './exactness/policy.ts';
 import { CrashIsolation, RedisHost } from './host.ts';
 import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
@@ -58,10 +56,8 @@ export interface RedisEngineOptions {
   readonly log: Logger;
 }
 
-export class RedisEngine implements BuiltInEngine {
+export class RedisEngine implements Engine {
   readonly name = ENGINE_NAME;
-  readonly services = { comparison: (worker: BuiltInContext) => new Comparison(worker, this.#host!, this.#counts) };
-  readonly #counts = { comparisons: 0, differences: 0 };
   readonly #options: RedisEngineOptions;
   readonly #router: Router;
   readonly #isolation: CrashIsolation;
@@ -116,7 +112,6 @@ export class RedisEngine implements BuiltInEngine {
       hasUsers: this.#options.users !== undefined,
       sentinel: this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name },
       refusedCommands: this.#refused,
-      ...(this.#host?.hasEnded === false && { contents: this.#host.contents }),
     };
   }
 

@@ -4,13 +4,14 @@
  * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
  */
 
-import { FAILING_JOB } from '../../base/alarms/kinds.ts';
+import { ACCEPTED_DIFFERENCE, FAILING_JOB, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../base/alarms/kinds.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Index, SnapshotBase } from '../../core/types.ts';
 import type { EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from '../../node/worker/engine.ts';
 import { selectionsIn } from '../resp/reply-parser.ts';
-import { isOutdated, verify } from './comparison/checks.ts';
+import { decodeCheck, isOutdated, verify } from './digests/checkpoints.ts';
+import { FeedAudit } from './digests/feed-audit.ts';
 import type { Policy } from './exactness/policy.ts';
 import { Rewriter } from './exactness/rewriter.ts';
 import { Primary } from './primary.ts';
@@ -20,11 +21,11 @@ import { HealthCheck } from './process/health-check.ts';
 import type { Server } from './process/server.ts';
 import { applySettings } from './process/settings.ts';
 import { Dump } from './replication/dump.ts';
-import { type Check, checkIn, isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
+import { isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { checkedRdb, snapshotOf, stateIn } from './replication/snapshot-format.ts';
-import type { Contents } from './status.ts';
-import { SHOWN_MILLIS } from './status.ts';
+
+const REFUSED_EFFECTS = 'effects in the log that it has refused';
 
 export interface RedisHostOptions {
   readonly server: Server;
@@ -48,6 +49,7 @@ export class RedisHost implements EngineServer {
   readonly #joiner = new ReplicationJoiner();
   readonly #rewriter: Rewriter;
   readonly #healthCheck: HealthCheck;
+  readonly #audit: FeedAudit;
   #role: Feed | Primary;
   #log: EngineLog | null = null;
   /** The last entry that was applied. */
@@ -56,7 +58,6 @@ export class RedisHost implements EngineServer {
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
-  #difference: Contents['difference'] = null;
   #crash: ScriptoriumError | null = null;
   /** True if the server was given up because it did not answer in time. */
   #isSilent = false;
@@ -66,6 +67,7 @@ export class RedisHost implements EngineServer {
     this.control = options.control;
     this.#role = options.feed;
     this.#rewriter = new Rewriter(options.policy.guards);
+    this.#audit = new FeedAudit(options.control);
     this.#healthCheck = new HealthCheck({
       ...options,
       timeoutMillis: () => (this.#role instanceof Feed ? options.isolation : options).timeoutMillis,
@@ -77,7 +79,9 @@ export class RedisHost implements EngineServer {
       },
       isUnused: () => this.serving?.hasClients === false,
       unreachable: (cause) => void Promise.resolve(this.serving?.finish()).then(() => this.#die(cause)),
-      refused: () => this.#differs('effects in the log that it has refused'),
+      written: () => {
+        if (this.#role instanceof Primary) this.#log?.requestCheckpoints();
+      },
       failed: (cause) => this.#die(cause),
     });
     void options.server.ended.then((reason) => this.#die(new Error(reason)));
@@ -85,14 +89,6 @@ export class RedisHost implements EngineServer {
 
   get version(): string {
     return this.#options.capabilities;
-  }
-
-  get appliedIndex(): Index {
-    return this.#base?.id.index ?? 0;
-  }
-
-  get hasEnded(): boolean {
-    return this.#crash !== null;
   }
 
   get whyNotReady(): string | null {
@@ -127,19 +123,21 @@ export class RedisHost implements EngineServer {
     return this.#log?.otherLeader() ?? null;
   }
 
-  get contents(): Contents {
-    return { changes: this.#healthCheck.changes, difference: this.#difference };
+  async logCheckpoints(): Promise<void> {
+    if (this.serving === null) this.#log?.requestCheckpoints();
+    else await this.serving.logCheckpoints();
   }
 
-  /** Logs checks of the whole state, which the other workers verify. Null unless it serves. Never settles if that ends. */
-  logChecks(): Promise<void> | null {
-    return this.serving?.logChecks() ?? null;
-  }
-
-  /** Makes the state count as right. */
-  acceptDifference(): void {
-    this.#difference = null;
-    this.changed();
+  verifyCheckpoint(hashes: Uint8Array): Promise<string | null> {
+    return this.#inTurn(async () => {
+      await this.#checkUntouched();
+      const what = this.#audit.hasRefused ? REFUSED_EFFECTS : await this.#compare(hashes);
+      this.#audit.hasRefused = false;
+      if (what === null) return null;
+      this.#options.log.error({ index: this.#base?.id.index, what }, "the Redis server differs from the leader's");
+      // The name of a key is the user's data, which no status tells.
+      return what.replace(/^the key ".*"/s, 'a key');
+    });
   }
 
   begin(log: EngineLog): void {
@@ -156,7 +154,7 @@ export class RedisHost implements EngineServer {
 
   apply(batches: readonly EngineBatch[]): Promise<void> {
     return this.#inTurn(async () => {
-      const effects: (Uint8Array | Check)[] = [];
+      const effects: Uint8Array[] = [];
       let from = batches[0]!.firstIndex;
       for (const batch of batches) {
         if (this.#role instanceof Primary && batch.term !== this.#role.term) await this.#stepDown(this.#role);
@@ -173,6 +171,7 @@ export class RedisHost implements EngineServer {
   async restore(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     const failure = await this.#inTurn(async () => {
       this.#role.close();
+      this.#audit.fed();
       try {
         this.#role = await Feed.load(this.control, stateIn(blocks, this.#options.capabilities));
         return null;
@@ -201,19 +200,18 @@ export class RedisHost implements EngineServer {
     await this.#options.server.stop();
   }
 
-  /** Adds to `effects` what the server is to be fed for this batch, and the checks in between. */
-  #take(batch: EngineBatch, effects: (Uint8Array | Check)[]): void {
+  /** Adds to `effects` what the server is to be fed for this batch. */
+  #take(batch: EngineBatch, effects: Uint8Array[]): void {
     const role = this.#role;
     this.#base = batch.base;
     this.#joiner.enter(batch.term);
+    if (batch.isCheckpoint && role instanceof Primary) role.barrier.entryCommitted();
     for (const entry of batch.entries) {
       const [kind] = entry;
       if (role instanceof Primary) role.barrier.entryCommitted();
       else if (!isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
-      else if (kind === KIND.check) {
-        if (!batch.isSkipped) effects.push(checkIn(entry));
-      } else {
+      else if (kind !== KIND.oldCheckpoint) {
         const whole = this.#rewriter.rewrite(this.#joiner.add(entry));
         for (const bytes of batch.isSkipped ? selectionsIn(whole) : whole) effects.push(bytes);
       }
@@ -224,14 +222,19 @@ export class RedisHost implements EngineServer {
   /** A leader's term begins with an entry of its own. When that is applied, no entry of an earlier term can follow. */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
-    const isFit = this.#role instanceof Feed && this.#log?.isNamed() === true && this.#difference === null;
+    const isFit = this.#role instanceof Feed && this.#log?.isNamed() === true;
     return isFit && term !== null && term === this.#base?.id.term;
   }
 
   async #takeOver(): Promise<void> {
     const feed = this.#role;
     if (!(feed instanceof Feed && this.#mayTakeOver)) return;
-    const { control, capabilities, policy, log } = this.#options;
+    const { control, capabilities, policy, log, worker } = this.#options;
+    await this.#checkUntouched();
+    if (this.#audit.hasRefused) {
+      const what = `the Redis server leads despite ${REFUSED_EFFECTS} after the last checkpoint`;
+      worker.alarms.raise(ACCEPTED_DIFFERENCE, what, { forMillis: NOTABLE_MILLIS });
+    }
     const term = this.#base!.id.term;
     const failed = (cause: unknown): void => this.#die(cause);
     const primary = new Primary({
@@ -255,6 +258,10 @@ export class RedisHost implements EngineServer {
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
+    // What it has done as the primary is the measure for the others.
+    this.#audit.fed();
+    await this.#audit.isUntouched();
+    this.#audit.hasRefused = false;
     this.#options.log.info({}, 'the Redis server keeps its state, and is fed from the log again');
   }
 
@@ -264,6 +271,7 @@ export class RedisHost implements EngineServer {
       const role = this.#role;
       // This copy is ready only when later turns have applied its entries, so the turn must not wait for it.
       if (role instanceof Primary) return { dumped: role.dump(() => this.#base!) };
+      await this.#checkUntouched();
       const dumped = this.#dumpFed(role);
       await dumped.catch(() => {}); // nothing is fed before the server has forked
       return { dumped };
@@ -274,7 +282,7 @@ export class RedisHost implements EngineServer {
   async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
     const base = this.#wholeBase;
     if (base === null || this.#log?.isNamed() !== true) throw new Error('the log has no commands yet');
-    if (this.#difference !== null) throw new Error("the state of this Redis server differs from the leader's");
+    if (this.#audit.hasRefused) throw new Error(`this Redis server lacks ${REFUSED_EFFECTS}; ask the leader`);
     return [await Dump.begin(this.control, position.offset), base];
   }
 
@@ -282,7 +290,10 @@ export class RedisHost implements EngineServer {
   async #keepAlive(): Promise<void> {
     await this.#inTurn(async () => {
       if (this.#role instanceof Primary) this.#role.keepAlive();
-      else await this.#role.give([]);
+      else {
+        await this.#role.give([]);
+        await this.#checkUntouched();
+      }
     });
   }
 
@@ -303,41 +314,35 @@ export class RedisHost implements EngineServer {
   }
 
   /** Feeds the effects of the log entries `from` to `to`. */
-  async #give(feed: Feed, effects: readonly (Uint8Array | Check)[], from: Index, to: Index): Promise<void> {
-    const unfed: Uint8Array[] = [];
+  async #give(feed: Feed, effects: readonly Uint8Array[], from: Index, to: Index): Promise<void> {
+    if (effects.length > 0) this.#audit.fed();
     try {
-      for (const item of effects) {
-        if (item instanceof Uint8Array) unfed.push(item);
-        else if (this.#difference === null && !isOutdated(item)) {
-          await feed.give(unfed.splice(0));
-          await this.#verify(item);
-        }
-      }
-      await feed.give(unfed);
+      await feed.give(effects);
     } catch (error) {
       this.#options.isolation.diedOver(from, to);
       throw this.#blame(error, to);
     }
   }
 
-  async #verify(check: Check): Promise<void> {
-    const [{ alarms }, key] = [this.#options.worker, "the Redis server cannot be compared with the leader's"];
+  /** Resolves with what differs from these hashes; with null if nothing does, or if the server cannot tell. */
+  async #compare(hashes: Uint8Array): Promise<string | null> {
+    const check = decodeCheck(hashes);
     try {
-      const what = await verify(this.control, check);
-      if (what !== null) this.#differs(what);
+      return isOutdated(check) ? null : await verify(this.control, check);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      alarms.raise(FAILING_JOB, key, { key, cause: error, forMillis: SHOWN_MILLIS });
+      const key = "the Redis server cannot be compared with the leader's";
+      this.#options.worker.alarms.raise(FAILING_JOB, key, { key, cause: error, forMillis: NOTABLE_MILLIS });
+      return null;
     }
   }
 
-  /** A server that has come to lead meanwhile is the measure for the others. */
-  #differs(what: string): void {
-    if (this.#difference !== null) return;
-    const index = this.appliedIndex;
-    // The name of a key is the user's data, which no status tells.
-    if (this.#role instanceof Feed) this.#difference = { index, what: what.replace(/^the key ".*"/s, 'a key') };
-    this.#options.log.error({ index, what }, "the Redis server differs from the leader's");
+  /** Rejects if somebody else has written to the server that is fed. The worker then builds another one from the log. */
+  async #checkUntouched(): Promise<void> {
+    if (await this.#audit.isUntouched()) return;
+    const what = 'the Redis server was written to outside the log';
+    this.#options.worker.alarms.raise(REBUILT_ENGINE, what, { forMillis: NOTABLE_MILLIS });
+    throw new Error(what);
   }
 
   /**

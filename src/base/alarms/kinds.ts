@@ -82,6 +82,20 @@ export const DIVERGED_REPLAY: AlarmKind = {
   remedy: 'see docs/operating/state-divergence.md',
 };
 
+export const REBUILT_ENGINE: AlarmKind = {
+  code: 'rebuilt-engine',
+  severity: 'warning',
+  costs: 'each time, the worker serves nobody until it has built its engine again',
+  remedy: 'see docs/operating/state-divergence.md; the alarm ends after an hour',
+};
+
+export const ACCEPTED_DIFFERENCE: AlarmKind = {
+  code: 'accepted-difference',
+  severity: 'warning',
+  costs: 'some data may not be as clients were told',
+  remedy: "check the data that this worker's log names; the alarm ends after an hour",
+};
+
 export const UNVERIFIED_REPLAY: AlarmKind = {
   code: 'unverified-replay',
   severity: 'warning',
@@ -165,6 +179,8 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   UNREPEATABLE_STATE,
   DIVERGED_REPLAY,
   UNVERIFIED_REPLAY,
+  REBUILT_ENGINE,
+  ACCEPTED_DIFFERENCE,
   DUPLICATE_SERVER,
   ABSENT_PEER,
   UNLISTED_MEMBER,

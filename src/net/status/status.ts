@@ -216,7 +216,10 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly engine?: object;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
-  /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */
+  /**
+   * The newest checkpoints that this worker has made, the oldest first: the checksum of all results, followed by the state machine's
+   * `digest` if it has one. They are for tools such as `stress`. Workers compare their states through the log.
+   */
   readonly digests: readonly StateDigest[];
   /** Number of clients' sessions in the state (C01). */
   readonly sessions: number;

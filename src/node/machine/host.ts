@@ -39,7 +39,7 @@ import { Watchdog } from './watchdog.ts';
 /** Maximum number of unanswered calls to the state machine's thread. Further calls are refused with OVERLOADED. */
 const MAX_PENDING_RUNS = 1024;
 const LOAD_DEADLINE_MILLIS = 60_000;
-/** One or two a second. A worker that is asked a little later still has those that another one told. */
+/** The status shows so many checkpoints. A busy log has one a second. */
 const KEPT_DIGESTS = 10;
 
 const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-old-space-size=<MiB>';

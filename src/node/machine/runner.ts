@@ -26,8 +26,6 @@ import { ThrownErrors } from './thrown-errors.ts';
 /** Stop answering the queries of a task when the answers reach this many bytes. The caller sends the rest again. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 
-/** A checkpoint is due after the first log batch in each such span of the log's own time, alike on all workers. */
-const CHECKPOINT_MILLIS = 1000;
 export const MAX_DIGEST_CHARACTERS = 64;
 
 /** The encoded result of an entry that opens a session. */
@@ -58,8 +56,6 @@ export class Runner {
   nodeMajor = 0;
   /** No later entry is a command, or the mark of a restore. It is part of the state once `nodeMajor` is. */
   lastCommandIndex = 0;
-  /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
-  #span: number | null = null;
 
   constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation) {
     this.#machine = machine;
@@ -74,7 +70,6 @@ export class Runner {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
     let checkpoints: Checkpoint[] | null = null;
-    const checkpointAfter = this.#lastInNewSpan(batches);
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
@@ -100,7 +95,7 @@ export class Runner {
       }
       this.#appliedIndex += batch.count;
       if (batch.sectionBytes !== null || batch.restored) this.lastCommandIndex = this.#appliedIndex;
-      if (batch !== checkpointAfter && batch.nodeMajor === undefined) continue;
+      if (batch.nodeMajor === undefined) continue;
       checkpoints ??= [];
       checkpoints.push(this.checkpoint());
     }
@@ -196,17 +191,6 @@ export class Runner {
       pieces.end();
     }
     this.#machine = machine;
-  }
-
-  /** The last of these batches after which a checkpoint is due. While a long log is applied, the others are not worth the time. */
-  #lastInNewSpan(batches: readonly PlacedBatch[]): PlacedBatch | undefined {
-    let last: PlacedBatch | undefined;
-    for (const batch of batches) {
-      const span = Math.floor(batch.timestampMillis / CHECKPOINT_MILLIS);
-      if (this.#span !== null && span > this.#span) last = batch;
-      this.#span = span;
-    }
-    return last;
   }
 
   /** If the state machine throws, it should do so on all workers, in whatever words. */

@@ -22,6 +22,8 @@ export interface MachineBatch {
   readonly restored?: RestoreMark | undefined;
   /** Set if this batch says which version of Node.js answers from here on. A checkpoint is made after it. */
   readonly nodeMajor?: number | undefined;
+  /** Set if this batch is the checkpoint of an engine. */
+  readonly engineHashes?: Uint8Array | undefined;
   /** The members that this batch names, if it is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
@@ -41,10 +43,11 @@ export const machineBatch = (
   opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
   restored,
   nodeMajor: note?.kind === 'mark' ? note.nodeMajor : swap && nodeMajorIn(swap),
+  engineHashes: note?.kind === 'engine' ? note.hashes : undefined,
   configuration,
 });
 
-export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configuration'> {
+export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configuration' | 'engineHashes'> {
   /** Bytes of this batch's commands, in a buffer shared with other batches. Null if it has none, as in a no-op. */
   readonly sectionBytes: number | null;
 }
@@ -158,7 +161,7 @@ export interface LoadOutcome {
 export interface ApplyOutcome {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];
-  /** The checkpoints that were due, the oldest first; null if none was. */
+  /** The checkpoints at the marks among these batches, the oldest first; null if there was no mark. */
   readonly checkpoints: readonly Checkpoint[] | null;
   readonly thrown: readonly ThrownError[];
   readonly reports: Reports;

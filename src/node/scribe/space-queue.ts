@@ -18,8 +18,12 @@ export interface FreeSpace {
   stats(): { readonly noSpace: boolean };
 }
 
-/** A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. */
-const isHousekeeping = ({ kind, note }: Batch): boolean => !isLoad(kind) || note !== undefined;
+/**
+ * A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. But the checkpoints of an engine grow
+ * with its state and could use up the reserve, so they count as load.
+ */
+const isHousekeeping = ({ kind, note }: Batch): boolean =>
+  !isLoad(kind) || (note !== undefined && note.kind !== 'engine');
 
 export class SpaceQueue<Item> {
   readonly #journal: FreeSpace;

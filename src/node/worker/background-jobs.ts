@@ -9,7 +9,6 @@ import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';
 import { Checkpointer } from './replay/checkpointer.ts';
-import { runsUserCode } from './replay/node-version.ts';
 import { ReplayGuard } from './replay/replay-guard.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { Services } from './services.ts';
@@ -24,8 +23,8 @@ export class BackgroundJobs {
   readonly services: Services;
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
-  /** Both are null for an engine, and for a state machine of this package. */
-  readonly guard: ReplayGuard | null;
+  readonly guard: ReplayGuard;
+  /** Null for an engine, whose host has `EngineCheckpoints` instead. */
   readonly checkpointer: Checkpointer | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
@@ -46,15 +45,18 @@ export class BackgroundJobs {
       transferLeadership: (to) => (this.checkpointer ?? parts.driver).transferLeadership(to),
     };
     this.#worker = worker;
-    const guard = runsUserCode(host) ? new ReplayGuard(worker) : null;
+    const guard = new ReplayGuard(worker);
     this.guard = guard;
     this.checkpointer =
-      guard &&
-      new Checkpointer(worker, guard, {
-        isHeld: () => this.deploys.holdsWrites,
-        takeSnapshot: () =>
-          this.snapshots.status.logBytes === null ? null : this.snapshots.urgently(() => this.snapshots.takeApplied()),
-      });
+      host.copy !== null
+        ? null
+        : new Checkpointer(worker, guard, {
+            isHeld: () => this.deploys.holdsWrites,
+            takeSnapshot: () =>
+              this.snapshots.status.logBytes === null
+                ? null
+                : this.snapshots.urgently(() => this.snapshots.takeApplied()),
+          });
     this.snapshots = new Snapshots(worker, guard, this.checkpointer);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
@@ -64,7 +66,7 @@ export class BackgroundJobs {
     this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
-    host.begin(worker, start, this.services);
+    host.begin(worker, start, this.services, guard);
   }
 
   get holdsWrites(): boolean {

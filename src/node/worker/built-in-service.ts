@@ -76,11 +76,6 @@ export interface BuiltInContext extends WorkerContext {
   scribeStatuses(): Promise<readonly ScribeStatus[]>;
   /** The other workers that answer soon; none unless this one leads. */
   followers(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
-  /**
-   * Hands the lead to the worker with this incarnation, and resolves with true on success. That takes up to an election timeout.
-   * With your own state machine, a checkpoint comes first, and a worker on another major version of Node.js does not get it.
-   */
-  transferLeadership(to: string): Promise<boolean>;
 
   // Snapshots
 
@@ -88,13 +83,6 @@ export interface BuiltInContext extends WorkerContext {
   takesSnapshots(): boolean;
   /** Has a snapshot taken, proven and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
   takeSnapshot(): Promise<Snapshot>;
-  /** A snapshot of what this very worker has applied, which no other is asked to take. It rejects for the same reasons. */
-  takeOwnSnapshot(): Promise<Snapshot>;
-  /**
-   * Drops this worker's state, which ends all services, and builds it from a snapshot that covers the entry `index`. Does nothing
-   * while there is none, or while this worker leads. `reason` is for its log. Rejects if the scribes do not answer.
-   */
-  restoreFrom(index: Index, reason: string): Promise<void>;
 
   // Packs, history and the cold tier
 

@@ -21,7 +21,7 @@ import { BARRIER } from './apply/applier.ts';
 import { baseAfter } from './apply/snapshot-base.ts';
 import type { WorkerDriver } from './driver.ts';
 import {
-  type BuiltInEngine,
+  type Engine,
   type EngineBatch,
   type EngineLog,
   type EngineServer,
@@ -29,14 +29,16 @@ import {
   type StateCopy,
 } from './engine.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
-import { StateComparison } from './health/state-comparison.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
-import { NODE_MAJOR, runsUserCode } from './replay/node-version.ts';
+import { EngineCheckpoints } from './replay/engine-checkpoints.ts';
+import { NODE_MAJOR } from './replay/node-version.ts';
+import type { ReplayGuard } from './replay/replay-guard.ts';
 import type { RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;
 const SERVER_METHODS = ['restore', 'begin', 'apply', 'changed', 'copy', 'stop'] as const;
+const CHECKPOINT_METHODS = ['logCheckpoints', 'verifyCheckpoint'] as const;
 const STRING = rule('a string', (value) => typeof value === 'string');
 const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
@@ -50,7 +52,7 @@ export function startHost(
     : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
 }
 
-/** The state machine that serves, with the watches over its memory and over the states of the other workers. */
+/** The state machine that serves, with the watch over its memory. */
 class ThreadHost extends MachineHost implements StateHost {
   readonly whyNotReady = null;
   readonly commandRefusal = null;
@@ -68,8 +70,7 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   get naming(): Swap {
-    const naming = namingCommand(this.machineName, this.code);
-    return runsUserCode(this) ? namedOn(NODE_MAJOR, naming) : naming;
+    return namedOn(NODE_MAJOR, namingCommand(this.machineName, this.code));
   }
 
   asThread(): MachineHost {
@@ -80,25 +81,14 @@ class ThreadHost extends MachineHost implements StateHost {
     return this.library.programOf(code);
   }
 
-  begin(worker: RunningWorker, _start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, driver, peers, followers, signal, alarms, transferLeadership } = worker;
-    const { log, workerId } = options;
+  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {
+    const { options, peers, followers, signal, alarms, transferLeadership } = worker;
+    const { log } = options;
     this.observer = services;
     const memory = new MemoryWatch({ peers, log, alarms, host: this, followers, transferLeadership });
-    const comparison = new StateComparison({
-      peers,
-      log,
-      alarms,
-      workerId,
-      followers,
-      digests: () => this.digests,
-      applied: () => driver.applied,
-      checkpoint: () => driver.live.whilePaused(() => this.checkpoint()),
-    });
-    signal.addEventListener('abort', () => {
-      memory.stop();
-      comparison.stop();
-    });
+    signal.addEventListener('abort', () => memory.stop());
+    // The status then tells of the restored state, also if no mark follows. If the thread dies first, its crash tells of that.
+    if (start !== null) this.checkpoint().catch(() => {});
   }
 
   changed(): void {}
@@ -124,6 +114,11 @@ class EngineHost implements StateHost {
   /** True once the server's end is accounted for, so that a rejection of its calls tells nothing new. */
   #hasEnded = false;
   #services: MachineHost['observer'] = null;
+  /** Both are null until `begin`. */
+  #driver: WorkerDriver | null = null;
+  #checkpoints: EngineCheckpoints | null = null;
+  /** Set while batches wait for a checkpoint to be verified. It resolves when the server may get later ones. */
+  #verifying: Promise<void> | null = null;
 
   private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
     this.machineName = plainName(name);
@@ -134,7 +129,7 @@ class EngineHost implements StateHost {
     this.#crash = crash;
   }
 
-  static async open(engine: BuiltInEngine, crashes: CrashHistory, alarms: Alarms): Promise<EngineHost> {
+  static async open(engine: Engine, crashes: CrashHistory, alarms: Alarms): Promise<EngineHost> {
     const crash = new AbortController();
     let host: EngineHost | undefined;
     const server = await engine.start({
@@ -146,6 +141,9 @@ class EngineHost implements StateHost {
     checkArgument('the version of the server that machine.start returns', server?.version, STRING);
     for (const name of SERVER_METHODS)
       checkArgument(`${name} of the server that machine.start returns`, server[name], FUNCTION);
+    if (server.logCheckpoints !== undefined || server.verifyCheckpoint !== undefined)
+      for (const name of CHECKPOINT_METHODS)
+        checkArgument(`${name} of the server that machine.start returns`, server[name], FUNCTION);
     host = new EngineHost(engine.name, server, crashes, crash.signal);
     return host;
   }
@@ -184,10 +182,17 @@ class EngineHost implements StateHost {
     else this.#crash.addEventListener('abort', tell);
   }
 
-  begin({ driver }: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {
+  begin(
+    worker: RunningWorker,
+    start: SnapshotBase | null,
+    services: MachineHost['observer'],
+    guard: ReplayGuard,
+  ): void {
     this.#base = start;
     this.#services = services;
-    this.#server.begin(engineLog(driver, this, start));
+    this.#driver = worker.driver;
+    this.#checkpoints = new EngineCheckpoints(worker, guard, this.#server);
+    this.#server.begin(engineLog(worker.driver, this, start, this.#checkpoints));
   }
 
   changed(): void {
@@ -204,10 +209,11 @@ class EngineHost implements StateHost {
   async apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
     const given = batches.map((batch) => this.#decode(batch));
     try {
-      await this.#server.apply(given);
+      await this.#applyInOrder(batches, given);
     } catch (error) {
       // The worker stops before the last batch and applies the others again, so it finds the one that is at fault.
-      if (!this.#crash.aborted) this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
+      if (!this.#crash.aborted && this.#driver?.isStopped !== true)
+        this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;
     }
     this.#crashes.applied((given.at(-1) as EngineBatch).base.id.index);
@@ -236,6 +242,34 @@ class EngineHost implements StateHost {
     return this.#server.stop();
   }
 
+  /** Calls of `apply` may overlap. But a server must not get an entry behind a checkpoint before it has verified that checkpoint. */
+  #applyInOrder(batches: readonly MachineBatch[], given: readonly EngineBatch[]): Promise<void> {
+    const hasCheckpoint = batches.some((batch) => this.#hashesToVerify(batch) !== undefined);
+    if (!hasCheckpoint && this.#verifying === null) return this.#server.apply(given);
+    const turn = Promise.resolve(this.#verifying).then(() => this.#applyAndVerify(batches, given));
+    this.#verifying = turn;
+    return turn.then(() => {
+      if (this.#verifying === turn) this.#verifying = null;
+    });
+  }
+
+  async #applyAndVerify(batches: readonly MachineBatch[], given: readonly EngineBatch[]): Promise<void> {
+    let from = 0;
+    for (const [position, batch] of batches.entries()) {
+      const hashes = this.#hashesToVerify(batch);
+      if (hashes === undefined && position < batches.length - 1) continue;
+      if (this.#driver?.isStopped === true)
+        throw new ScriptoriumError('CLOSED', 'the worker has stopped', { outcome: 'unknown' });
+      await this.#server.apply(given.slice(from, position + 1));
+      from = position + 1;
+      if (hashes !== undefined) await this.#checkpoints?.compare(batch.firstIndex, hashes);
+    }
+  }
+
+  #hashesToVerify({ engineHashes, term }: MachineBatch): Uint8Array | undefined {
+    return engineHashes !== undefined && this.#checkpoints?.mustVerify(term) === true ? engineHashes : undefined;
+  }
+
   #blame(index: Index | null): void {
     if (!this.#hasEnded) this.#crashes.ofLog(index);
     this.#hasEnded = true;
@@ -246,7 +280,8 @@ class EngineHost implements StateHost {
     if (section !== null && !this.isNamed) throw this.#foreign(firstIndex);
     this.#base = baseAfter(batch, this.#base);
     const entries = section === null ? [] : iterateEntries(section);
-    return { firstIndex, term, entries, isSkipped: skipped !== undefined, base: this.#base };
+    const isCheckpoint = batch.engineHashes !== undefined;
+    return { firstIndex, term, entries, isSkipped: skipped !== undefined, isCheckpoint, base: this.#base };
   }
 
   #foreign(index: Index): ScriptoriumError {
@@ -258,7 +293,12 @@ class EngineHost implements StateHost {
 /** An engine sees in `apply` what became of its entries. */
 const settle = (): void => {};
 
-function engineLog(driver: WorkerDriver, host: StateHost, start: SnapshotBase | null): EngineLog {
+function engineLog(
+  driver: WorkerDriver,
+  host: StateHost,
+  start: SnapshotBase | null,
+  checkpoints: EngineCheckpoints,
+): EngineLog {
   const { core } = driver;
   return {
     start,
@@ -281,6 +321,8 @@ function engineLog(driver: WorkerDriver, host: StateHost, start: SnapshotBase | 
         settle,
       });
     },
+    appendCheckpoint: (term, hashes) => checkpoints.append(term, hashes),
+    requestCheckpoints: () => checkpoints.request(),
     catchUp: () =>
       new Promise((resolve, reject) => driver.read(BARRIER, CATCH_UP_MILLIS, { resolve: () => resolve(), reject })),
   };

@@ -31,7 +31,7 @@ import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 import type { BuiltInServiceFactory, LazyService } from './built-in-service.ts';
-import { type BuiltInEngine, type Engine, isEngine } from './engine.ts';
+import { type Engine, isEngine } from './engine.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
@@ -111,7 +111,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
 
 /** The options with what only this package gives: shared security, more about the thread, and built-in services. */
 export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine' | 'services'> {
-  readonly machine: MachineHostOptions | BuiltInEngine;
+  readonly machine: MachineHostOptions | Engine;
   readonly services?: Readonly<Record<string, BuiltInServiceFactory>> | undefined;
 }
 

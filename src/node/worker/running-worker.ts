@@ -13,6 +13,7 @@ import type { WorkerDriver } from './driver.ts';
 import type { StateCopy } from './engine.ts';
 import type { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
+import type { ReplayGuard } from './replay/replay-guard.ts';
 
 export interface RunningWorker {
   readonly options: WorkerIncarnationOptions;
@@ -59,7 +60,7 @@ export interface StateHost
   /** What a thread would run for this code; null for an engine. Rejects with CODE_MISSING. */
   programOf(code: MachineCode): Promise<Program | null>;
   /** Called once, before the first batch. `start`: the snapshot from which the state was restored. */
-  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void;
+  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: ReplayGuard): void;
   /** Called when the role or the leader may have changed. */
   changed(): void;
 }

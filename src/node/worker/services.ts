@@ -9,7 +9,6 @@ import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore, type PackStore } from '../../net/rpc/packs.ts';
 import { Peers } from '../../net/rpc/peers.ts';
-import { listSnapshots } from '../../net/rpc/snapshots.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
@@ -220,14 +219,6 @@ export class Services {
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
-  async #restoreFrom(index: Index, reason: string, signal: AbortSignal): Promise<void> {
-    const { options, driver, members, restart } = this.#worker;
-    const snapshots = await listSnapshots(options.access, members.scribeAddresses, signal);
-    const isCovered = snapshots.some(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= index);
-    if (isCovered && driver.core.role !== 'leader')
-      restart(new ScriptoriumError('STATE_MACHINE_FAILED', reason), index);
-  }
-
   #whyNotAdmitted(bytes: number): string | null {
     for (const service of this.#running) {
       const why = service.admit(bytes);
@@ -374,9 +365,6 @@ export class Services {
       followers: () => peers.workers(followers()),
       takesSnapshots: () => host.canSnapshot && options.snapshotLogBytes !== 0,
       takeSnapshot: () => this.#scheduler.takeNow(),
-      takeOwnSnapshot: () => this.#snapshots.takeApplied(),
-      restoreFrom: (index, reason) => this.#restoreFrom(index, reason, signal),
-      transferLeadership: (to) => this.#worker.transferLeadership(to),
       openHistory: (until) =>
         new HistoryOnScribes(
           {

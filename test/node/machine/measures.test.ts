@@ -36,30 +36,21 @@ test('M15: garbage does not count as memory that the state needs, and what was r
   assert.ok(share() < 1 / 2, `${share()} of the heap is needed, as it says`);
 });
 
-test('M14: all workers make their digests after the same entries, however these come to them', async () => {
-  const log = [
-    batch(1, 10_100, 'a'),
-    batch(2, 10_900, 'b'),
-    batch(3, 11_000, 'c', 'd'),
-    batch(5, 11_999, 'e'),
-    batch(6, 14_000, 'f'),
-  ];
+test('M14: a checkpoint is made at each mark and nowhere else, however the entries come to a worker', async () => {
+  const mark = (index: number): MachineBatch => ({ ...batch(index, 12_000, ''), section: null, nodeMajor: 24 });
+  const log = [batch(1, 10_100, 'a'), mark(2), batch(3, 12_000, 'b', 'c'), mark(5), batch(6, 14_000, 'd')];
   const oneByOne = await start();
   for (const one of log) await oneByOne.apply([one]);
   assert.deepEqual(
     oneByOne.digests.map(({ index, digest }) => [index, digest.replace(/^[\da-f]{8} /, '')]),
     [
-      [4, '4 0'],
-      [6, '6 0'],
+      [2, '1 0'],
+      [5, '3 0'],
     ],
   );
   const together = await start();
   await together.apply(log);
-  assert.deepEqual(
-    together.digests,
-    oneByOne.digests.slice(-1),
-    'while a worker catches up, it makes only some of them',
-  );
+  assert.deepEqual(together.digests, oneByOne.digests);
 });
 
 test('digests from before the log has named its code are forgotten: they stand for the initial state of other code', async () => {

@@ -202,6 +202,8 @@ describe('S27: a scribe with a full disk', () => {
     const load = of('synthetic', 401);
     const mark = load.batches.map((batch) => ({ ...batch, note: { kind: 'mark', nodeMajor: 20 } as const }));
     assert.deepEqual([space.judge(load), space.judge({ ...load, batches: mark })], ['unstored', 'whole']);
+    const hashes = load.batches.map((batch) => ({ ...batch, note: { kind: 'engine', hashes: batch.bytes } as const }));
+    assert.equal(space.judge({ ...load, batches: hashes }), 'unstored');
   });
 
   test('hears nothing that may have it write once the reserve is used up', () => {

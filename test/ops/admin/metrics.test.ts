@@ -6,7 +6,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { logsMetrics, logsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
-import { comparisonMetrics } from '../../../src/apps/redis/status.ts';
 import { httpMetrics } from '../../../src/apps/streams/http/port.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { Durations } from '../../../src/base/durations.ts';
@@ -52,12 +51,7 @@ function print(): Promise<string> {
     record,
     { endsMillis: 9000 },
     { raised: judge({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
-    [
-      ...logsMetrics(logs, 0),
-      ...archiveMetrics(undefined),
-      ...http,
-      ...comparisonMetrics({ comparisons: 1, differences: 0 }),
-    ],
+    [...logsMetrics(logs, 0), ...archiveMetrics(undefined), ...http],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics(new ManualClock(), silentLogger), null);
   return expositionOf(merged(processMetrics(), worker, scribe));

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { type LogsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
-import { ACCEPTED_DIFFERENCE, updateDifferenceAlarm } from '../../../src/apps/redis/status.ts';
 import { FAILED_REQUEST } from '../../../src/apps/streams/http/calls.ts';
 import { ENDING_HTTP_CERTIFICATE } from '../../../src/apps/streams/http/port.ts';
 import { updateRollbackAlarm } from '../../../src/apps/typed/rollback/service.ts';
@@ -123,7 +122,6 @@ const SPARES = { afterMillis: 600_000, spares: [], waiting: null, last: null };
 const SILENT_SPARE = { address: 'd:1', scribeId: null, zone: null, state: 'unreachable' } as const;
 const ALL_ELECT = { ...madeUpCluster({}).configuration!, quorums: { commit: 3, vote: 3 } };
 const unlinked = { w1: { links: null }, w2: { links: null } };
-const digest = (text: string) => [{ index: 4, digest: text }];
 
 const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes'] =>
   ['a', 'b', 'c'].map((scribeId) => ({
@@ -201,7 +199,6 @@ updateArchiveAlarms(SOUND_SERVICES, { ...ARCHIVE, progress: PROGRESS });
 /** What a server raises at an event. */
 const REPORTED = [
   ...SERVER_ALARMS,
-  ACCEPTED_DIFFERENCE,
   ENDING_HTTP_CERTIFICATE,
   FAILED_REQUEST,
   FAILING_ARCHIVE,
@@ -330,24 +327,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ['too few scribes', { quorum: false }, 'no-quorum', 'the cluster', /only \d of 3/],
   ['no leader', { w1: { role: 'learner' } }, 'no-leader', 'the cluster', /no worker leads/],
   ['an entry that nobody can read', { w1: { haltedAt: 77 } }, 'halted-log', 'worker w1', /entry 77/],
-  [
-    'workers with different states',
-    { w1: { digests: digest('x') }, w2: { digests: digest('y') } },
-    'different-states',
-    'the cluster',
-    /different states/,
-  ],
-  [
-    "an engine that differs from the leader's",
-    {
-      w2: raising((alarms) =>
-        updateDifferenceAlarm(alarms, 'w2', { changes: 1, difference: { index: 7, what: 'a key' } }),
-      ),
-    },
-    'different-states',
-    'the cluster',
-    /after entry 7, the engine of w2 differs from the leader's in a key/,
-  ],
   ['full memory', { w1: { memory: { share: 0.9, limitBytes: 2 ** 30 } } }, 'full-memory', 'worker w1', /90 %/],
   [
     'a worker that cannot serve',

@@ -27,7 +27,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'divergedReplay',
     caughtBy: 'silent-divergence',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'thread.restoredNodeMajor', replace: '0' }],
+    patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'thread?.restoredNodeMajor', replace: 'undefined' }],
   },
   {
     name: 'the last worker of a version leaves no snapshot',
@@ -84,7 +84,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
         replace: 'false',
       },
       { file: 'node/worker/replay/replay-guard.js', find: '!this.isUnconfirmed', replace: 'true' },
-      { file: 'node/worker/snapshots/snapshots.js', find: 'this.#guard?.isUnconfirmed === true', replace: 'false' },
+      { file: 'node/worker/snapshots/snapshots.js', find: 'this.#guard.isUnconfirmed', replace: 'false' },
     ],
   },
   {

@@ -43,10 +43,12 @@ export async function nodeUpgrade(world: World): Promise<void> {
   await world.sleep(3000);
   const old = leader()!;
   const [first, second] = cluster.workers.filter((worker) => worker !== old) as [Worker, Worker];
-  const { tailIndex } = old.node!.status();
   startOn(stage, first, 24);
   await world.sleep(4000);
   demand(first.node?.whyNotReady() === null, 'replayed-on-other-version', () => `${first.node?.whyNotReady()}`);
+  // The worker that has joined may have got a checkpoint. After that, the log must rest.
+  const { tailIndex } = old.node!.status();
+  await world.sleep(4000);
   demand(old.node!.status().tailIndex === tailIndex, 'idle-log-grows', () => `it ended at ${tailIndex}`);
 
   // The leader dies before its next checkpoint, and the new version is elected.

@@ -1,4 +1,4 @@
-/** Looks after a Redis server once a second: notices if it hangs, takes no connections, has changed, or has refused effects. */
+/** Looks after a Redis server once a second: notices if it hangs, takes no connections, or has changed. */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -18,8 +18,8 @@ export interface HealthCheckOptions extends AdmissionCheckOptions {
   silent(cause: Error): void;
   /** Called when the server serves the connections that it has, but will take no more. */
   unreachable(cause: unknown): void;
-  /** Called when the server has answered effects with an error. */
-  refused(): void;
+  /** Called when the server's own count of writes has changed. It also counts those that the server does not replicate. */
+  written(): void;
   failed(cause: unknown): void;
 }
 
@@ -27,8 +27,7 @@ export class HealthCheck {
   readonly #options: HealthCheckOptions;
   readonly #polls: readonly PeriodicTask[];
   readonly #admission: AdmissionCheck;
-  #refused = 0;
-  #changes = 0;
+  #writes = 0;
 
   constructor(options: HealthCheckOptions) {
     this.#options = options;
@@ -38,11 +37,6 @@ export class HealthCheck {
       new PeriodicTask(POLL_MILLIS, () => this.#poll(), options.failed),
       new PeriodicTask(POLL_MILLIS, () => options.beat(), options.failed),
     ];
-  }
-
-  /** The server's own count of writes, also of those that it does not replicate. */
-  get changes(): number {
-    return this.#changes;
   }
 
   get whyNotReady(): string | null {
@@ -61,11 +55,10 @@ export class HealthCheck {
         new Error(`the Redis server hangs, or has been at work without answering for more than ${timeoutMillis} ms`),
       ),
     );
-    const info = new Map(await control.info('stats', 'persistence').finally(cancel));
-    this.#changes = Number(info.get('rdb_changes_since_last_save') ?? 0);
-    const refused = Number(info.get('unexpected_error_replies') ?? 0);
-    if (refused > this.#refused) this.#options.refused();
-    this.#refused = refused;
+    const info = new Map(await control.info('persistence').finally(cancel));
+    const writes = Number(info.get('rdb_changes_since_last_save') ?? 0);
+    if (writes !== this.#writes) this.#options.written();
+    this.#writes = writes;
   }
 }
 

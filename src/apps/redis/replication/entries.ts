@@ -11,37 +11,16 @@ export const KIND = {
   unfinished: 2,
   /** Effects that end with a whole command, outside a transaction. */
   effects: 3,
-  /** Digests of some keys, as the leader had them after the effects before this entry. */
-  check: 4,
+  /** Earlier versions logged their checkpoints as entries of this kind. They expired after seconds, so they are passed over. */
+  oldCheckpoint: 4,
 } as const;
 
-export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.check;
+export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldCheckpoint;
 
 const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 
 export const capabilitiesEntry = (capabilities: string): Buffer =>
   Buffer.concat([Buffer.of(KIND.capabilities), Buffer.from(capabilities)]);
-
-/** What a server must hold at one place in the stream of effects. */
-export interface Check {
-  /** Milliseconds since 1970, after which the check says nothing. */
-  readonly horizon: number;
-  /** JSON, in which a string may hold any bytes. See ../comparison/checks.ts. */
-  readonly body: Uint8Array;
-}
-
-const HORIZON_BYTES = 6;
-
-export function checkEntry({ horizon, body }: Check): Buffer {
-  const header = Buffer.alloc(1 + HORIZON_BYTES, KIND.check);
-  header.writeUIntLE(horizon, 1, HORIZON_BYTES);
-  return Buffer.concat([header, body]);
-}
-
-export function checkIn(entry: Uint8Array): Check {
-  const horizon = entry.subarray(1, 1 + HORIZON_BYTES).reduceRight((sum, byte) => sum * 256 + byte, 0);
-  return { horizon, body: entry.subarray(1 + HORIZON_BYTES) };
-}
 
 /** Cuts effects into entries. No bytes give no entry. */
 export function replicationEntries(effects: readonly Uint8Array[]): Buffer[] {

@@ -18,6 +18,8 @@ export class PoisonEntries {
   #divergedFrom: Index = 0;
   /** For each skipped entry, the one that has ordered it. */
   readonly #skippedBy = new Map<Index, Index>();
+  /** When a worker with an engine may next ask for a snapshot that repairs its state, on the monotonic clock. */
+  nextRepairAt = Number.NEGATIVE_INFINITY;
 
   get skipped(): ReadonlySet<Index> {
     return this.#skipped;

@@ -28,7 +28,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const core = driver?.core;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   const services = servicesStatus(current?.jobs?.services.statuses() ?? []);
-  const answeringNodeMajor = current?.jobs?.guard?.answeredBy ?? 0;
+  const guard = current?.jobs?.guard;
+  const answeringNodeMajor = guard?.dependsOnNodeVersion === true ? guard.answeredBy : 0;
   return {
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',

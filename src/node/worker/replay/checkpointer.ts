@@ -1,10 +1,13 @@
 /**
- * While this worker leads, logs checkpoints of what it has answered, and passes the lead on so that no other version of Node.js
- * has to compute those answers unchecked. Only a change of the state leads to a checkpoint, so an idle log comes to rest.
+ * Writes the checkpoints of a state machine, with which `ReplayGuard` compares every worker's state. While this worker leads, it logs a
+ * mark, at which every worker hashes its state, and then its own hashes. So no write waits for a hash. Only a change of the state, or a
+ * worker that joins, leads to a checkpoint, so an idle log comes to rest.
+ *
+ * It also passes the lead on in such a way that no other version of Node.js has to compute this worker's answers unchecked.
  */
-
 import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
+import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
 import type { Incarnation, Index, ReplayNote } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { encodeNoteBatch } from '../../../wire/batch/batch.ts';
@@ -49,6 +52,10 @@ export class Checkpointer implements DriverObserver {
   #turn: Promise<unknown> = Promise.resolve();
   #waiting: (() => void)[] = [];
   #holds = 0;
+  /** Whether a worker has linked to this one since this one, as leader, last looked whether that calls for a checkpoint. */
+  #hasNewcomer = false;
+  /** Whether a checkpoint is due for such a worker, although the state has not changed. */
+  #owesCheckpoint = false;
   #lastSnapshot: Promise<Snapshot> | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, options: CheckpointerOptions) {
@@ -64,23 +71,29 @@ export class Checkpointer implements DriverObserver {
   }
 
   applied(): void {
-    if (this.#cancelTimer !== null || !this.#isInCharge || !this.#isDue) return;
+    if (this.#cancelTimer !== null || !this.#isInCharge || !(this.#isDue || this.#hasNewcomer)) return;
     this.#cancelTimer = systemClock.setTimer(this.#guard.followsOtherVersion ? 0 : CHECKPOINT_MILLIS, async () => {
       await this.#worker.alarms
-        .attempt(FAILING_JOB, 'it cannot log a checkpoint', () => this.#checkpoint())
+        .attempt(FAILING_JOB, 'it cannot log a checkpoint', async () => {
+          await this.#considerNewcomers();
+          await this.#checkpoint();
+        })
         .catch(() => pause(CHECKPOINT_MILLIS));
       this.#cancelTimer = null;
       this.applied();
     });
   }
 
-  stepped(): void {
-    if (this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
+  stepped(_effects: WorkerEffects, event: WorkerEvent): void {
+    this.#wake();
+    if (event.kind !== 'linkUp' || event.peer.role !== 'worker') return;
+    this.#hasNewcomer = true;
+    this.applied();
   }
 
   stopped(): void {
     this.#cancelTimer?.();
-    this.stepped();
+    this.#wake();
   }
 
   /** Logs the checkpoint that is due, unless that takes too long. Never rejects. */
@@ -98,12 +111,14 @@ export class Checkpointer implements DriverObserver {
    * version: that one needs a snapshot, and only a stop is worth holding writes for so long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
-    return (await this.#followersOn(NODE_MAJOR)).includes(to) && (await this.#transferToAlike(to));
+    const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#followersOn(NODE_MAJOR)).includes(to);
+    return isAlike && (await this.#transferToAlike(to));
   }
 
   /** Before a planned stop. Unless a worker of this version takes over, the next one may be of another, and needs a snapshot. */
   async retire(): Promise<void> {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
+    if (!this.#guard.dependsOnNodeVersion) return void (await this.#transferToAlike(null));
     const [alike] = await this.#followersOn(NODE_MAJOR);
     if (alike !== undefined && (await this.#transferToAlike(alike))) return;
     this.#holds++; // for good: the snapshot is to have all that this worker has answered
@@ -122,10 +137,33 @@ export class Checkpointer implements DriverObserver {
   }
 
   get #isDue(): boolean {
-    return this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion;
+    return (
+      this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion || this.#owesCheckpoint
+    );
   }
 
-  #transferToAlike(to: Incarnation): Promise<boolean> {
+  #wake(): void {
+    if (this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
+  }
+
+  /**
+   * A worker that starts from a snapshot behind the last mark meets no checkpoint in an idle log, so it gets one of its own. Without a
+   * `digest` that would tell nothing, since the checksum of results comes from the snapshot.
+   */
+  async #considerNewcomers(): Promise<void> {
+    const { driver, host } = this.#worker;
+    if (!this.#hasNewcomer || !this.#isInCharge) return;
+    this.#hasNewcomer = false;
+    if (this.#isDue) return;
+    try {
+      const { digest } = await driver.live.whilePaused(() => host.asThread().checkpoint());
+      this.#owesCheckpoint = digest !== null && (await this.#newestSnapshot()) >= (this.#guard.marked?.index ?? 1);
+    } catch {
+      this.#owesCheckpoint = true; // the scribes do not tell, and a needless checkpoint does no harm
+    }
+  }
+
+  #transferToAlike(to: Incarnation | null): Promise<boolean> {
     return this.#transferAfter(TRANSFER_MILLIS, () => this.#checkpoint(), to);
   }
 
@@ -165,6 +203,7 @@ export class Checkpointer implements DriverObserver {
       const guard = this.#guard;
       if (!this.#isInCharge || !this.#isDue) return;
       if (guard.followsOtherVersion && !(await this.#takeOver())) return;
+      this.#owesCheckpoint = false;
       if (!(await this.#log({ kind: 'mark', nodeMajor: NODE_MAJOR })) || guard.marked === null) return;
       await this.#log({ kind: 'checkpoint', ...guard.marked });
     });

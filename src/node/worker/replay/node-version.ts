@@ -22,6 +22,27 @@ export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
   !runsUserCode(host) || nodeMajorOf(other) === NODE_MAJOR;
 
 /**
+ * Has the worker at `address` take a snapshot. With `queries`, even none, that worker takes it of its own state, and does not pass the
+ * request on. Rejects if that fails, takes too long, or `signal` is aborted.
+ */
+export async function askForSnapshot(
+  address: string,
+  access: Access,
+  signal: AbortSignal,
+  queries?: readonly Uint8Array[],
+): Promise<void> {
+  const link = await connectTo(address, access);
+  const close = (): void => link.close();
+  const cancel = systemClock.setTimer(signal.aborted ? 0 : SNAPSHOT_MILLIS, close);
+  signal.addEventListener('abort', close);
+  await requestSnapshot(link, queries).finally(() => {
+    signal.removeEventListener('abort', close);
+    cancel();
+    close();
+  });
+}
+
+/**
  * If the leader at `address` runs another version, has it take a snapshot, so that this worker need not replay what it has
  * answered. Never rejects: the leader's status tells of a failed snapshot, and the checkpoints guard the replay in its place.
  */
@@ -39,15 +60,7 @@ export async function askOtherVersionForSnapshot(
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     if (leader.status.snapshots.logBytes === null) return;
     onAsking?.();
-    const link = await connectTo(address, access);
-    const close = (): void => link.close();
-    const cancel = systemClock.setTimer(signal.aborted ? 0 : SNAPSHOT_MILLIS, close);
-    signal.addEventListener('abort', close);
-    await requestSnapshot(link).finally(() => {
-      signal.removeEventListener('abort', close);
-      cancel();
-      close();
-    });
+    await askForSnapshot(address, access, signal);
   } catch {
     // See above.
   } finally {

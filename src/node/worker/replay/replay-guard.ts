@@ -1,9 +1,14 @@
 /**
- * Compares this worker's state with the checkpoints in the log, and stops it before one that differs (R33). It goes on from a
- * newer snapshot, or when an operator has the checkpoint skipped.
+ * All workers must come to the same state from the same log, and a bug, a damaged memory or another version of Node.js can break
+ * that. So the leader logs checkpoints, which are hashes of its state, and every worker that applies the log compares its own state
+ * with them. This is the only check for diverging state, for every kind of state machine and for engines.
+ *
+ * `Checkpointer` and `EngineCheckpoints` write the checkpoints. This file acts on them: it stops the worker before a checkpoint that
+ * differs (R33), raises the alarm, and keeps the state from becoming a snapshot. The worker goes on from a newer snapshot, or when the
+ * checkpoint is skipped.
  */
 
-import { DIVERGED_REPLAY } from '../../../base/alarms/kinds.ts';
+import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
@@ -11,13 +16,19 @@ import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { RunningWorker } from '../running-worker.ts';
-import { askOtherVersionForSnapshot, NODE_MAJOR } from './node-version.ts';
+import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
 
 /** Under load, a worker may differ again at once. The pause keeps it from having the leader take one snapshot after another. */
 const ASK_MILLIS = { min: 5000, max: 300_000 };
+/** A worker whose engine differs asks for a snapshot this soon. */
+const REPAIR_MILLIS = 500;
+/** If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it. */
+const REPAIR_SHARE = 1 / 10;
 
 export class ReplayGuard implements DriverObserver {
   readonly #worker: RunningWorker;
+  /** False for an engine and for the state machines of this package, which compute alike on every version. */
+  readonly dependsOnNodeVersion: boolean;
   /** The version of Node.js that has answered the last applied entries; 0 if the log does not say. */
   answeredBy: number;
   /** The last entry in which the state machine has computed something; 0 if there was none since its start. */
@@ -36,21 +47,23 @@ export class ReplayGuard implements DriverObserver {
   #cancelAsking: (() => void) | null = null;
 
   constructor(worker: RunningWorker) {
-    const { driver, options, alarms } = worker;
-    const thread = worker.host.asThread();
+    const { driver, options, alarms, host } = worker;
+    const thread = host.copy === null ? host.asThread() : null;
     this.#worker = worker;
-    this.answeredBy = thread.restoredNodeMajor;
+    this.dependsOnNodeVersion = runsUserCode(host);
+    this.answeredBy = thread?.restoredNodeMajor ?? 0;
     this.#start = driver.applied;
     this.verifiedThrough = driver.applied;
-    thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
+    if (thread !== null) thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
     driver.observe(this);
     if (options.poison.divergence === null) return;
     alarms.raise(DIVERGED_REPLAY, options.poison.divergence);
-    this.#askForSnapshot(ASK_MILLIS.min);
+    const repairMillis = Math.max(REPAIR_MILLIS, options.poison.nextRepairAt - systemClock.now());
+    this.#askLater(thread === null ? repairMillis : ASK_MILLIS.min);
   }
 
   get followsOtherVersion(): boolean {
-    return this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
+    return this.dependsOnNodeVersion && this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
   }
 
   /** Names the entries that another version has answered, and that no checkpoint covers; null if there are none. */
@@ -89,18 +102,47 @@ export class ReplayGuard implements DriverObserver {
     if (this.#made.length > 0) this.#made = this.#made.filter(({ index }) => index > driver.applied);
   }
 
+  /** The engine has found that its state differs from the checkpoint in `entry`. `what` says in what, without users' data. */
+  engineDiffers(entry: Index, what: string): void {
+    const { options } = this.#worker;
+    if (options.poison.voidsCheckpoint(entry)) return;
+    const why = `the engine differs from the checkpoint in entry ${entry} in ${what}`;
+    // The halt of an engine ends by itself within seconds. This alarm outlasts it, so that an operator learns of it.
+    options.alarms.raise(REBUILT_ENGINE, why, { forMillis: NOTABLE_MILLIS });
+    this.#stopBefore(entry, why);
+  }
+
   stopped(): void {
     this.#cancelAsking?.();
   }
 
-  #askForSnapshot(afterMillis: number): void {
-    const { driver, options, signal } = this.#worker;
+  #stopBefore(entry: Index, why: string): void {
+    const { options, restart } = this.#worker;
+    options.poison.diverged(entry, why, this.#start);
+    restart(new ScriptoriumError('HALTED', why), entry);
+  }
+
+  #askLater(afterMillis: number): void {
+    const { driver } = this.#worker;
     this.#cancelAsking = systemClock.setTimer(afterMillis, async () => {
       const leader = driver.otherLeader?.identity.address;
-      if (leader !== undefined) await askOtherVersionForSnapshot(leader, options.access, signal);
+      if (leader !== undefined) await this.#askLeaderForSnapshot(leader);
       if (!driver.isStopped)
-        this.#askForSnapshot(leader === undefined ? afterMillis : Math.min(2 * afterMillis, ASK_MILLIS.max));
+        this.#askLater(leader === undefined ? afterMillis : Math.min(2 * afterMillis, ASK_MILLIS.max));
     });
+  }
+
+  /**
+   * An engine need not be deterministic, and versions of Node.js may differ, so in these cases the leader's snapshot is the remedy.
+   * Any other difference is a fault that an operator must see to. Never rejects: the leader's status tells of a failed snapshot.
+   */
+  async #askLeaderForSnapshot(leader: string): Promise<void> {
+    const { host, options, signal } = this.#worker;
+    if (this.dependsOnNodeVersion) await askOtherVersionForSnapshot(leader, options.access, signal);
+    if (host.copy === null) return;
+    const began = systemClock.now();
+    await askForSnapshot(leader, options.access, signal, []).catch(() => {});
+    options.poison.nextRepairAt = began + (systemClock.now() - began) / REPAIR_SHARE;
   }
 
   #changed(batch: Batch): void {
@@ -112,7 +154,7 @@ export class ReplayGuard implements DriverObserver {
   }
 
   #compare(logged: Checkpoint, entry: Index): void {
-    const { options, host, restart } = this.#worker;
+    const { options, host } = this.#worker;
     // The mark may lie in the snapshot from which this worker has started.
     if (this.marked?.index !== logged.index || options.poison.voidsCheckpoint(entry)) return;
     // Code that stands in has shown the same results, but the same digest only where it was ordered.
@@ -128,8 +170,7 @@ export class ReplayGuard implements DriverObserver {
       ? `Node.js ${this.answeredBy} has answered them, and this is Node.js ${NODE_MAJOR}`
       : 'it depends on more than the log';
     const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the checkpoint in entry ${entry} says: the state machine ${difference}; ${versions}`;
-    options.poison.diverged(entry, why, this.#start);
-    restart(new ScriptoriumError('HALTED', why), entry);
+    this.#stopBefore(entry, why);
   }
 
   #preferSnapshot(index: Index): void {

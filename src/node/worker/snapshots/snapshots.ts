@@ -5,8 +5,6 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
-import { alarmsOf } from '../../../net/status/services.ts';
-import { findDifference } from '../../../net/status/state-difference.ts';
 import type { SnapshotsStatus, WorkerStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
@@ -28,7 +26,7 @@ const URGENT_GROWTH = 1 / 4;
 
 export class Snapshots {
   readonly #worker: RunningWorker;
-  readonly #guard: ReplayGuard | null;
+  readonly #guard: ReplayGuard;
   readonly #checkpointer: Checkpointer | null;
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
@@ -39,7 +37,7 @@ export class Snapshots {
   /** The failures in a row, and the entry that the last attempt was to cover. */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
-  constructor(worker: RunningWorker, guard: ReplayGuard | null, checkpointer: Checkpointer | null) {
+  constructor(worker: RunningWorker, guard: ReplayGuard, checkpointer: Checkpointer | null) {
     this.#checkpointer = checkpointer;
     this.#guard = guard;
     this.#worker = worker;
@@ -65,7 +63,7 @@ export class Snapshots {
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
-    if (this.#guard?.isUnconfirmed === true) await this.#checkpointer?.awaitTakeOver();
+    if (this.#guard.isUnconfirmed) await this.#checkpointer?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
     // Full disks commit nothing until a snapshot has freed them.
@@ -179,12 +177,12 @@ export class Snapshots {
   /** Makes one attempt, and counts it if it fails. */
   async #counted(attempt: (storage: SnapshotStorage) => Promise<Snapshot>): Promise<Snapshot> {
     const index = this.#worker.driver.applied;
-    this.#guard?.checkMaySnapshot(); // not counted: nothing is wrong with the snapshots
+    this.#guard.checkMaySnapshot(); // not counted: nothing is wrong with the snapshots
     try {
       this.#check();
       const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
         const proven = await attempt(storage);
-        this.#guard?.checkMaySnapshot(); // it may have later entries than were applied at first
+        this.#guard.checkMaySnapshot(); // it may have later entries than were applied at first
         return proven;
       });
       this.#failed = null;
@@ -293,17 +291,15 @@ class Delegation {
     }
   }
 
-  /** The followers that serve and have this worker's state; those with the fewest failures first. */
+  /** The followers that serve, which one that has differed from a checkpoint does not; those with the fewest failures first. */
   async #fitFollowers(): Promise<string[]> {
-    const { peers, followers, host, options } = this.#worker;
+    const { peers, followers, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);
     const answers = await peers.workers(followers().filter((address) => !this.#shunned.has(address)));
-    const own = { workerId: options.workerId, digests: host.digests };
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
         if (!computesAlike(host, status)) return false;
-        if (alarmsOf(status).some(({ code }) => code === 'different-states')) return false;
-        return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;
+        return status.notReady === null && status.snapshots.failures >= 0;
       } catch {
         return false; // its status is malformed
       }

@@ -20,11 +20,6 @@ export const JUDGED_ALARMS = {
     costs: 'workers stop before this entry',
     remedy: 'bring back a scribe that has it',
   },
-  'different-states': {
-    severity: 'bad',
-    costs: 'clients get different answers from different workers',
-    remedy: 'see docs/operating/state-divergence.md',
-  },
   'full-memory': {
     severity: 'bad',
     costs: 'commands are refused',

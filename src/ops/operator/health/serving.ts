@@ -4,7 +4,6 @@ import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
-import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { canStore } from '../monitor/cluster-status.ts';
 import { about, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
@@ -74,8 +73,5 @@ export function checkServing(facts: Facts): readonly Alarm[] {
   for (const it of workers)
     if (leader !== null && !isFull(leader.memory) && isFull(it.memory))
       found.push(alarm('full-standby', { ...about(it), message: describeMemory(it.memory) }));
-  const difference = findDifference(workers);
-  if (difference !== null)
-    found.push(alarm('different-states', { subject: CLUSTER, message: describeDifference(difference) }));
   return [...found, ...checkStandby(facts)];
 }

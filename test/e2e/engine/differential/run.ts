@@ -181,7 +181,10 @@ async function lead(
   cleanups: (() => unknown)[],
 ) {
   const feed = await Feed.load(control, [EMPTY_STATE]);
-  const log: Pick<EngineLog, 'append' | 'catchUp'> = {
+  const log: Pick<EngineLog, 'append' | 'appendCheckpoint' | 'catchUp'> = {
+    appendCheckpoint: () => {
+      throw new Error('no checkpoint was asked for');
+    },
     catchUp: async () => {},
     append: (_term, entry) => {
       setImmediate(() => {

@@ -2,11 +2,17 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { type Step, takeStep, verify, without } from '../../../src/apps/redis/comparison/checks.ts';
+import {
+  decodeCheck,
+  encodeCheck,
+  type Step,
+  takeStep,
+  verify,
+  without,
+} from '../../../src/apps/redis/digests/checkpoints.ts';
 import { Control } from '../../../src/apps/redis/process/control.ts';
 import { WORKER_USER } from '../../../src/apps/redis/process/login.ts';
 import { connectWhenUp, startServer } from '../../../src/apps/redis/process/server.ts';
-import { checkEntry, checkIn } from '../../../src/apps/redis/replication/entries.ts';
 import { EMPTY_STATE } from '../../../src/apps/redis/replication/feed.ts';
 import { checkedRdb } from '../../../src/apps/redis/replication/snapshot-format.ts';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -85,11 +91,15 @@ async function walk(control: Control): Promise<Step[]> {
 
 async function differenceOn(control: Control, steps: readonly Step[]): Promise<string | null> {
   for (const { check } of steps) {
-    const found = await verify(control, checkIn(checkEntry(check)));
+    const found = await verify(control, decodeCheck(encodeCheck(check)));
     if (found !== null) return found;
   }
   return null;
 }
+
+test('a check has the bytes that docs/guides/redis-engine.md describes', () => {
+  assert.equal(encodeCheck({ horizon: 0x0102_0304_0506, body: Buffer.from('{}') }).toString('hex'), '0605040302017b7d');
+});
 
 test('checks', NEEDS_REDIS, async (context) => {
   const start = async (...flags: readonly string[]): Promise<Control> => {

@@ -1,11 +1,16 @@
-/** Walks all keys of the leader's server in short steps. Each step gives a check, which the servers that are fed verify. */
+/**
+ * How a Redis server hashes its state for the checkpoints in the log. The worker decides when, and acts on a difference.
+ *
+ * Hashing all keys at once would block the server. So the leader walks them in short steps, and each step gives a check: the digests of
+ * some slices of keys, which hold at one offset in the stream of effects. A check is logged as a checkpoint at that offset. The other
+ * servers digest the same slices when they come to it.
+ */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import { MAX_CHECKPOINT_BYTES } from '../../../wire/batch/replay-note.ts';
 import { command } from '../../resp/encode.ts';
 import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';
-import { type Check, checkEntry } from '../replication/entries.ts';
 import { DIGEST_SCRIPT } from './digest-script.ts';
 
 /** A check holds for so long. Keys and fields that expire sooner are not compared. */
@@ -91,6 +96,27 @@ local millis = math.min(now() - began, work / 400) -- on a crowded machine, most
 return { offset, horizon, asText(check), walk and asText(cjson.encode(walk)) or '', math.ceil(millis) }
 `;
 
+/** What a server must hold at one place in the stream of effects. */
+export interface Check {
+  /** Milliseconds since 1970, after which the check says nothing. */
+  readonly horizon: number;
+  /** JSON, in which a string may hold any bytes. */
+  readonly body: Uint8Array;
+}
+
+const HORIZON_BYTES = 6;
+
+export function encodeCheck({ horizon, body }: Check): Buffer {
+  const header = Buffer.alloc(HORIZON_BYTES);
+  header.writeUIntLE(horizon, 0, HORIZON_BYTES);
+  return Buffer.concat([header, body]);
+}
+
+export function decodeCheck(hashes: Uint8Array): Check {
+  const horizon = hashes.subarray(0, HORIZON_BYTES).reduceRight((sum, byte) => sum * 256 + byte, 0);
+  return { horizon, body: hashes.subarray(HORIZON_BYTES) };
+}
+
 export interface Step {
   /** The place in the stream of effects at which `check` holds. */
   readonly offset: number;
@@ -123,11 +149,11 @@ const TIME_SHARE = 1 / 50;
 const BYTES_PER_MILLI = 64;
 
 /**
- * Anti-entropy: puts checks of all the leader's keys into the log, slowly enough that clients do not notice.
+ * Puts checks of all the leader's keys into the log, slowly enough that clients do not notice.
  * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects if the server refuses or is
  * gone. `unrepaired` gives the keys that are left out, because the effects that make them exact are still to come.
  */
-export function logChecks(
+export function logCheckpoints(
   control: Control,
   barrier: CommitBarrier,
   unrepaired: () => ReadonlySet<string>,
@@ -142,11 +168,11 @@ export function logChecks(
           const { offset, check, next, millis } = step;
           const pauseMillis = Math.max(millis / TIME_SHARE, check.body.length / BYTES_PER_MILLI);
           goOn = () => idleClock.setTimer(pauseMillis, next.length > 0 ? () => stepFrom(next) : resolve);
-          const entry = (): Uint8Array | null => {
-            const bytes = checkEntry(without(check, unrepaired()));
-            return bytes.length <= MAX_ENTRY_BYTES ? bytes : null; // too many long names
+          const checkpoint = (): Uint8Array | null => {
+            const bytes = encodeCheck(without(check, unrepaired()));
+            return bytes.length <= MAX_CHECKPOINT_BYTES ? bytes : null; // too many long names
           };
-          return { offset, entry };
+          return { offset, checkpoint };
         },
         reached: () => goOn(),
       });
@@ -174,7 +200,7 @@ local found = difference()
 return found and now() < horizon and asText(found)
 `;
 
-/** A worker that replays the log need not stop for such a check. */
+/** A worker that replays the log need not verify such a check. */
 export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMillis() >= horizon;
 
 /**

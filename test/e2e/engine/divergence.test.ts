@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
-import { redisIn } from '../../../src/apps/redis/status.ts';
 import { pause } from '../../../src/base/clock.ts';
+import { lastIndex } from '../../../src/core/types.ts';
+import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { operate } from '../../cli/program.ts';
@@ -17,13 +18,23 @@ const OPTIONS = withEngine({ scribes: 1, workers: 3, workerFlags: ['--election-t
 const hide = (client: RedisClient, script: string): Promise<unknown> =>
   client.call('EVAL', `redis.set_repl(redis.REPL_NONE) ${script}`, '0');
 
-const differenceOf = (cluster: Cluster, id: string) =>
-  until(
-    `a difference on ${id}`,
-    async () => redisIn(await cluster.workerStatus(id))?.contents?.difference ?? undefined,
-  );
+/** Resolves with what the worker says of why its engine was built again. */
+const whyRebuilt = (cluster: Cluster, id: string, reason: RegExp) =>
+  until(`${reason} on ${id}`, async () => {
+    const alarms = (await cluster.workerStatus(id))?.alarms ?? [];
+    return alarms.find(({ code, message }) => code === 'rebuilt-engine' && reason.test(message))?.message;
+  });
 
-test('a server that differs is repaired from the leader, and does not lead meanwhile', NEEDS_REDIS, (context) =>
+async function logAtRest(cluster: Cluster, leader: string): Promise<void> {
+  let quiet = { index: -1, since: 0 };
+  await until('a log that has not grown for three times the pause between passes', async () => {
+    const index = (await cluster.workerStatus(leader))!.commitIndex;
+    if (index !== quiet.index) quiet = { index, since: Date.now() };
+    return Date.now() - quiet.since > 3000 || undefined;
+  });
+}
+
+test('a server that differs is built again, and serves nobody meanwhile', NEEDS_REDIS, (context) =>
   withCluster(OPTIONS, async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const client = await RedisClient.connect(leader.redis);
@@ -31,21 +42,34 @@ test('a server that differs is repaired from the leader, and does not lead meanw
 
     await context.test('a write that is not replicated', async () => {
       await hide(client, "redis.call('SET', 'colour', 'red')");
-      assert.equal((await differenceOf(cluster, follower.id)).what, 'a key in database 0');
+      assert.match(await whyRebuilt(cluster, follower.id, /checkpoint/), /entry \d+ in a key in database 0$/);
       assert.match(cluster.process(follower.id).output, DIFFERS);
       await sameState(cluster);
       assert.match(cluster.process(follower.id).output, /the key .{1,2}colour/);
       assert.equal(await askOwnServer(cluster, follower.id, 'get', 'colour'), 'red');
     });
 
-    await context.test('a write to a follower, whose turn to lead comes before it is repaired', async () => {
+    await context.test('an effect that a follower refuses', async () => {
+      // The key expires too soon for its digest to be compared, and has another type on the leader.
+      await client.call('SET', 'brief', 'text', 'PX', '9000');
+      await client.call(
+        'EVAL',
+        "redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'brief') redis.set_repl(redis.REPL_ALL) redis.call('RPUSH', 'brief', 1) redis.call('PEXPIRE', 'brief', 9000)",
+        '0',
+      );
+      await whyRebuilt(cluster, follower.id, /effects in the log that it has refused/);
+      await client.call('DEL', 'brief');
+      await sameState(cluster);
+    });
+
+    await context.test('a write to a follower while the log is idle, after which it comes to lead', async () => {
       const right = cluster.workers.find(({ id }) => id !== leader.id && id !== follower.id)!;
+      await logAtRest(cluster, leader.id);
       await askOwnServer(cluster, follower.id, 'config', 'set', 'replica-read-only', 'no');
       await askOwnServer(cluster, follower.id, 'set', 'colour', 'black');
-      await differenceOf(cluster, follower.id);
+      await whyRebuilt(cluster, follower.id, /written to outside the log/);
       cluster.process(right.id).kill('SIGSTOP');
       await cluster.process(leader.id).killHard();
-      // The leader may have stored its snapshot just before. Then the server is repaired already when it comes to lead.
       await until('the lead', async () => (await cluster.workerStatus(follower.id))?.role === 'leader' || undefined);
       cluster.process(right.id).kill('SIGCONT');
       assert.equal(await (await RedisClient.connect(follower.redis)).call('GET', 'colour'), 'red');
@@ -93,20 +117,29 @@ function randomCommand(): string[] {
     .split(' ');
 }
 
-test('no false alarm under load, and no checks without writes', NEEDS_REDIS, () =>
+test('no false alarm under load, and no checkpoints without writes', NEEDS_REDIS, () =>
   withCluster(withEngine({ scribes: 1, workerFlags: ['--election-timeout-millis', '5000'] }), async (cluster) => {
     const { leader, follower } = await roles(cluster);
-    const comparisons = async (): Promise<number> => {
-      const metrics = await (await fetch(`http://${leader.admin}/metrics`)).text();
-      return Number(/^scriptorium_worker_engine_comparisons_total\S* (\d+)/m.exec(metrics)![1]);
+    const scribes = cluster.scribes.map(({ address }) => address);
+    let passCount = 0;
+    let readTo = { index: 0, term: 0 };
+    /** Each pass ends with one checkpoint of the last database, which has a single key. */
+    const passes = async (): Promise<number> => {
+      for await (const batch of readClusterLog({ clusterId: cluster.clusterId }, scribes, readTo)) {
+        if (batch.note?.kind === 'engine' && Buffer.from(batch.note.hashes).includes('"database":9')) passCount++;
+        readTo = { index: lastIndex(batch), term: batch.term };
+      }
+      return passCount;
     };
     const compared = async (times: number): Promise<void> => {
       for (let left = times; left > 0; left--) {
-        const before = await comparisons();
-        await until('a comparison', async () => (await comparisons()) > before || undefined);
+        const before = await passes();
+        await until('a pass over all keys', async () => (await passes()) > before || undefined);
       }
     };
     const client = await RedisClient.connect(leader.redis);
+    await client.call('SET', 'last', '1');
+    await client.call('MOVE', 'last', '9');
     await client.call('XGROUP', 'CREATE', 'jobs', 'all', '0', 'MKSTREAM');
     await client.call('XGROUP', 'CREATECONSUMER', 'jobs', 'all', 'ann');
     let isOver = false;
@@ -126,14 +159,9 @@ test('no false alarm under load, and no checks without writes', NEEDS_REDIS, () 
     await compared(2);
     isOver = true;
     await load;
-    assert.doesNotMatch(cluster.output(), /differs from|cannot be compared|failing-job/);
+    assert.doesNotMatch(cluster.output(), /differs from|outside the log|cannot be compared|failing-job/);
 
     await client.call('FLUSHALL');
-    let quiet = { index: -1, since: 0 };
-    await until('a log that has not grown for three polls', async () => {
-      const index = (await cluster.workerStatus(leader.id))!.commitIndex;
-      if (index !== quiet.index) quiet = { index, since: Date.now() };
-      return Date.now() - quiet.since > 3000 || undefined;
-    });
+    await logAtRest(cluster, leader.id);
   }),
 );

@@ -1,0 +1,30 @@
+/**
+ * A state machine of this package on a faulty host. The flag of its thread says which state machine it is, and whether it applies
+ * each command with the word "twice" twice. The result of that command does not show it.
+ */
+import createKeyValueStore from '../../../../src/apps/kv/machine.ts';
+import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';
+import type { StateMachine } from '../../../../src/node/machine/contract.ts';
+
+interface StuttererOptions {
+  readonly name: 'key-value store' | 'named logs';
+  readonly stutters: boolean;
+}
+
+/** No package has such a condition, so the flag has no other effect. */
+const FLAG = '--conditions=stutterer:';
+export const stuttererFlags = (options: StuttererOptions): string[] => [FLAG + JSON.stringify(options)];
+
+export default function createStutterer(): StateMachine {
+  const flag = process.execArgv.find((one) => one.startsWith(FLAG))!;
+  const { name, stutters }: StuttererOptions = JSON.parse(flag.slice(FLAG.length));
+  const machine = name === 'named logs' ? createNamedLogs() : createKeyValueStore();
+  return {
+    ...machine,
+    apply(command, context) {
+      const result = machine.apply(command, context);
+      if (stutters && Buffer.from(command).includes('twice')) machine.apply(command, context);
+      return result;
+    },
+  };
+}
