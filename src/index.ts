@@ -35,6 +35,7 @@ export type {
   Term,
   Voters,
 } from './core/types.ts';
+export { type BuildMachineOptions, type BuildMachineResult, buildMachine } from './embed/build-machine.ts';
 export type { Leader, Member } from './embed/channel/view.ts';
 export type {
   AdminHandlerOptions,

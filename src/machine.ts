@@ -8,6 +8,7 @@ export type { FailedTimer, FailedTimers } from './apps/typed/client/failed-timer
 export {
   type CallArguments,
   type CommandOptions,
+  type ExportedMachine,
   type MachineClient,
   type MachineType,
   machineClient,
@@ -47,3 +48,4 @@ export type { StatePage } from './apps/typed/format/state.ts';
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { BuiltMachine } from './node/machine/programs/built-machine.ts';

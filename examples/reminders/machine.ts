@@ -13,6 +13,7 @@ export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toStr
 export default function reminders(): StateMachine {
   let pending: Reminder[] = [];
   return {
+    name: 'reminders',
     requiredServices: ['reminders'],
     /** A command is `{ text, afterMillis }`, or `{ sent: id }`. */
     apply(command, { index, timestampMillis }) {

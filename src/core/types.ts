@@ -55,9 +55,12 @@ export interface PackRange {
 /** True for the kinds that hold what callers propose. The others hold one entry of the cluster's own. */
 export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 
-/** Identifies the code of a state machine: its name, and the hash of its bundle or its version, as 32 hex digits. */
+/** Identifies the code of a state machine by the hash of its bundle, or by its version, as 32 hex digits. */
 export interface MachineCode {
-  /** The name by which people know the code. */
+  /**
+   * The file that a bundle was made of. It serves messages, and finding the file for `swap`; it is no part of the identity of the
+   * state machine. An engine or a state machine of this package has its name here.
+   */
   readonly file: string;
   /** 32 hex digits. */
   readonly hash: string;

@@ -30,10 +30,9 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
       'BAD_OPTION',
       'settings: they have the secret, and would be stored on the scribes and in archives; leave it out',
     );
-  if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text)))
-    return { ...release, ...options, module: release.module };
+  if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text))) return { ...options, ...release };
   const why = 'its code has the secret, and would be stored on the scribes and in archives';
-  throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the objects that it uses`);
+  throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the files that it imports`);
 }
 
 /** How a program may have written it. */

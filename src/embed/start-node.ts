@@ -3,6 +3,7 @@ import type { MachineType } from '../apps/typed/client/machine-client.ts';
 import type { SettingsOf, SettingsOption } from '../apps/typed/format/definition.ts';
 import type { Logger } from '../base/log.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
+import type { BuiltMachine } from '../node/machine/programs/built-machine.ts';
 import { installedFile } from './installed.ts';
 import type { EmbeddedNode } from './node.ts';
 import type { NodeSettings } from './servers.ts';
@@ -10,11 +11,15 @@ import type { NodeSettings } from './servers.ts';
 /** Options of `startNode`. */
 export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
   /**
-   * What `defineMachine` has returned, the file URL of a state machine's module, or options such as `NAMED_LOGS`, whose
-   * `module` may be either of those.
+   * The state machine, which is a module of its own: what you import from that module, its file URL, or what `scriptorium build`
+   * has made of it. Or options such as `NAMED_LOGS`, whose `module` may be any of those three.
    * @defaultValue none, for a node that is only a scribe
    */
-  readonly machine?: Of | URL | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | URL });
+  readonly machine?:
+    | Of
+    | BuiltMachine<Of>
+    | URL
+    | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | BuiltMachine<Of> | URL });
   /**
    * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16 KiB.
    * They are stored in the log with the code, so they must hold no secret. Once all running nodes were started with other

@@ -4,6 +4,7 @@ import { copyFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client } from '../../src/node/client/client.ts';
+import { bundleModule } from '../../src/node/machine/bundle.ts';
 import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { exportSnapshot } from '../../src/ops/operator/archive/export.ts';
 import { swapMachine } from '../../src/ops/operator/control/swap.ts';
@@ -98,8 +99,8 @@ test('a swap outlasts the command lines from before it, until they have caught u
   await swapMachine(cluster.contacts, fileURLToPath(second));
   const restarted = await cluster.start(0, first);
   assert.equal(await buy(restarted), '20');
-  const { machine, deploy } = restarted.status();
-  assert.deepEqual([machine, deploy], ['till-2.mjs', null]);
+  const { code, deploy } = restarted.status();
+  assert.deepEqual([code, deploy], [(await bundleModule(second)).hash, null]);
 });
 
 test('a backup carries its code, so workers that have only other code can restore it', async (context) => {

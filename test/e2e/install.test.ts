@@ -35,10 +35,10 @@ test('the tutorial does what it says with the installed package', async () => {
 });
 
 test('three copies of the counter lose nothing by kills, a lost disk and a rolling restart', async (context) => {
-  cpSync(join(ROOT, 'dist/examples/counter.js'), join(folder, 'counter.mjs'));
+  cpSync(join(ROOT, 'dist/examples/counter'), join(folder, 'counter'), { recursive: true });
   // A bundler must not miss the optional peers, which only an installed package lacks.
   await build({
-    entryPoints: [join(folder, 'counter.mjs')],
+    entryPoints: [join(folder, 'counter/server.js')],
     bundle: true,
     platform: 'node',
     format: 'esm',
@@ -47,7 +47,7 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   const ports = await freePorts(6);
   const peers = ports.splice(3).map((port) => `127.0.0.1:${port}`);
   const copies = ports.map((port, at) => {
-    const command = [process.execPath, 'counter.mjs', String(port), `counter-${at}`, peers[at]!, ...peers];
+    const command = [process.execPath, 'counter/server.js', String(port), `counter-${at}`, peers[at]!, ...peers];
     return new Application(context, folder, port, command, { SECRET: '0123456789abcdef'.repeat(4) });
   });
   const [first, second, third] = copies as [Application, Application, Application];

@@ -90,7 +90,10 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     const read = async (): Promise<string> =>
       Buffer.from(await client.read(new Uint8Array(0), { deadlineMillis })).toString();
     assert.equal(await read(), `2 ${answers.length}`);
-    assert.equal((await workerStatus(cluster.workers[0]!.address))?.machine, 'tally-2.js');
+    assert.equal(
+      (await workerStatus(cluster.workers[0]!.address))?.code,
+      (await bundleModule(pathToFileURL(join(modules, 'tally-2.js')))).hash,
+    );
 
     rmSync(join(directory, 'tally-2.js'));
     await cluster.process('w1').killHard();

@@ -1,82 +1,234 @@
-/** The code that a node makes of a definition. test/node/machine/slice.test.ts has the rules of what goes with it. */
+/** Every way to give a state machine ends in the same code and meets the same checks. */
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdirSync, symlinkSync } from 'node:fs';
-import { SourceMap } from 'node:module';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
 import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
+import { TYPED_QUERY } from '../../src/apps/typed/format/calls.ts';
+import { buildMachine } from '../../src/embed/build-machine.ts';
 import { sourceOf } from '../../src/embed/machine-source.ts';
-import { bundleModule } from '../../src/node/machine/bundle.ts';
-import { ROOT } from '../harness/root.ts';
+import { MachineHost } from '../../src/node/machine/host.ts';
+import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
+import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
+import { linkPackage } from '../cli/document-programs.ts';
 import { writeTree } from '../harness/temporary.ts';
 
-const folder = writeTree({
-  'make.mjs': `import { defineMachine } from 'scriptorium/machine';
-    export function make(first) {
-      return defineMachine({ name: 'a', state: () => ({ first }), commands: () => ({}) });
-    }`,
-});
-mkdirSync(join(folder, 'node_modules'));
-symlinkSync(ROOT, join(folder, 'node_modules/scriptorium'));
+const IMPORT = "import { defineMachine } from 'scriptorium/machine';";
 
-/** Runs it as the application's first file. */
-function load(name: string, source: string) {
-  process.argv[1] = join(writeTree({ [name]: `import { make } from './make.mjs';\n${source}` }, folder), name);
-  return import(process.argv[1]);
+/** The text of a call that defines the machine `shop`, whose query `price` answers with the expression. */
+const shop = (price = '10'): string => `defineMachine({
+  name: 'shop',
+  state: () => ({}),
+  commands: () => ({}),
+  queries: (query) => ({ price: query(() => ${price}) }),
+})`;
+
+/** Writes the files into a project that has this package. Returns what gives the URL of each. */
+function project(files: Record<string, string>): (name: string) => URL {
+  const folder = writeTree(files);
+  linkPackage(folder);
+  return (name) => pathToFileURL(join(folder, name));
 }
 
-test('a default export has the hash of its URL, and a named one only its own code and lines', async () => {
-  const { default: machine, next } = await load(
-    'two.mjs',
-    `export default make('OLD'); // for startNode()\nexport const next = make('NEW');`,
+/** Loads the module as a worker does, and asks its query `price`. */
+async function priceIn(module: URL): Promise<unknown> {
+  const host = await MachineHost.start({ module });
+  const [answer] = await host.read([bytesOf(TYPED_QUERY.query, 'price')]).finally(() => host.stop());
+  return answer instanceof Uint8Array ? seen(answer)[1] : assert.fail(answer);
+}
+
+/** Each makes a module of a call of `defineMachine`, and finds the machine among what `import` gives for it. */
+const EXPORTS = {
+  'the default export': {
+    file: 'shop.mjs',
+    text: (call: string) => `${IMPORT}\nexport default ${call};`,
+    machineIn: (exports: Record<string, unknown>) => exports.default,
+  },
+  'a named export': {
+    file: 'shop.mjs',
+    text: (call: string) => `${IMPORT}\nexport const shop = ${call};\nexport const helper = () => 1;`,
+    machineIn: (exports: Record<string, unknown>) => exports.shop,
+  },
+  'a named export of CommonJS': {
+    file: 'shop.cjs',
+    text: (call: string) => `const { defineMachine } = require('scriptorium/machine');\nexports.shop = ${call};`,
+    machineIn: (exports: Record<string, unknown>) => exports.shop,
+  },
+};
+
+for (const [form, { file, text, machineIn }] of Object.entries(EXPORTS)) {
+  test(`${form} has one hash as a value, by its URL and built beforehand, and runs`, async () => {
+    const at = project({ [file]: text(shop()) });
+    const { hash } = await buildMachine({ module: at(file), out: at('built.mjs') });
+    const ways = [
+      machineIn(await import(at(file).href)),
+      at(file),
+      (await import(at('built.mjs').href)).default,
+      at('built.mjs'),
+    ];
+    for (const machine of ways) assert.equal((await sourceOf(machine)).bundle?.hash, hash);
+    assert.equal(await priceIn(at(file)), 10);
+  });
+
+  test(`${form} that reads process.env is refused as a value, by its URL, by a worker and by a build`, async () => {
+    const at = project({ [file]: text(shop('process.env.PRICE')) });
+    const refusal = { code: 'BAD_OPTION', message: /uses process\.env \(.*shop\.[cm]js:6\).*as settings/ };
+    await assert.rejects(sourceOf(machineIn(await import(at(file).href))), refusal);
+    await assert.rejects(sourceOf(at(file)), refusal);
+    await assert.rejects(MachineHost.start({ module: at(file) }), refusal);
+    await assert.rejects(buildMachine({ module: at(file), out: at('built.mjs') }), refusal);
+  });
+}
+
+const USES_OF_THE_HOST = [
+  ['const { env } = process;', /uses process \(.*price\.mjs:1\)/],
+  ['const env = globalThis.process.env;', /uses process\.env \(.*price\.mjs:1\)/],
+  ['const env = global.process?.argv;', /uses process\.argv /],
+  ['const env = typeof process.env.PRICE;', /uses process\.env /],
+  ['const env = process.cwd();', /uses process\.cwd /],
+  ['const env = navigator.hardwareConcurrency;', /uses navigator\.hardwareConcurrency /],
+  ["const env = await fetch('http://prices');", /uses fetch /],
+  ["import { env } from 'node:process';", /uses node:process \(.*price\.mjs\)/],
+  ["import { hostname as env } from 'os';", /uses os /],
+  ["const env = await import('node:fs/promises');", /uses node:fs\/promises /],
+] as const;
+
+for (const [line, message] of USES_OF_THE_HOST)
+  test(`a file that the machine imports may not have: ${line}`, async () => {
+    const at = project({
+      'price.mjs': `${line}\nexport const price = () => env;`,
+      'shop.mjs': `${IMPORT} import { price } from './price.mjs'; export default ${shop('price()')};`,
+    });
+    await assert.rejects(sourceOf(at('shop.mjs')), { code: 'BAD_OPTION', message });
+  });
+
+test('a variable, a property or a text that is merely called process is no use of the host', async () => {
+  const price = "((process) => process.env + ({ process: 1 }).process + 'process.env'.length)({ env: 100 })";
+  assert.equal(await priceIn(project({ 'shop.mjs': `${IMPORT} export default ${shop(price)};` })('shop.mjs')), 112);
+});
+
+test('a library finds the environment empty', async () => {
+  assert.ok(process.env.PATH);
+  const at = project({
+    'node_modules/prices/index.js': `require('node:fs');
+      exports.seen = () => [process.env.PATH, globalThis.process?.env?.PATH, typeof process.version].join();`,
+    'shop.mjs': `${IMPORT} import { seen } from 'prices'; export default ${shop('seen()')};`,
+  });
+  assert.equal(await priceIn(at('shop.mjs')), ',,string');
+});
+
+test('a module that listens through a library is refused when it is loaded', async () => {
+  const at = project({
+    'node_modules/web/index.js': "exports.serve = () => require('node:http').createServer().listen(0);",
+    'shop.mjs': `${IMPORT} import { serve } from 'web'; serve(); export default ${shop()};`,
+  });
+  await assert.rejects(priceIn(at('shop.mjs')), /server\.listen\(\).*a module of its own \(shop\.mjs:1\)/);
+});
+
+test('a machine that a helper has made is taken from the module that has called the helper', async () => {
+  const at = project({
+    'make.mjs': `${IMPORT} export const make = (price) => ${shop('price')};`,
+    'shop.mjs': "import { make } from './make.mjs'; export default [7].map((price) => make(price))[0];",
+  });
+  const { module } = await sourceOf((await import(at('shop.mjs').href)).default);
+  assert.equal(await priceIn(module), 7);
+});
+
+test('a machine is refused if its module defines another, which workers might take for it', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop('1')}; export const next = ${shop('2')};` });
+  await assert.rejects(sourceOf((await import(at('shop.mjs').href)).next), /defines 2 state machines/);
+});
+
+test('a machine is refused if its file has changed since it was imported', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop()};` });
+  const { default: machine } = await import(at('shop.mjs').href);
+  appendFileSync(at('shop.mjs'), '\n');
+  await assert.rejects(sourceOf(machine), /shop\.mjs has changed since/);
+});
+
+test('a module that does not export its machine is refused before it runs', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} ${shop()};` });
+  await assert.rejects(sourceOf(at('shop.mjs')), /does not export its state machine/);
+});
+
+/** It prints a line as its side effect, and then why its node has not started. */
+const application = (machine: string): string => `import { startNode } from 'scriptorium';
+  ${machine}
+  console.log('the application runs');
+  startNode({ directory: process.argv[2], machine }).catch((error) => console.log(error.code, error.message));`;
+
+async function assertWrongPlace(program: URL, problem: RegExp): Promise<void> {
+  const directory = new URL('data', program).pathname;
+  const { stdout, stderr } = await runCommand(process.execPath, program.pathname, directory);
+  assert.match(stdout, /^the application runs\nBAD_OPTION /, stderr);
+  assert.match(stdout, problem);
+  assert.match(
+    stdout,
+    /\/\/ machine\.mjs\n.*export default defineMachine.*\/\/ \w+\.mjs\n +import machine from '\.\/machine\.mjs'/s,
   );
-  const { hash } = await bundleModule(pathToFileURL(join(folder, 'two.mjs')));
-  assert.equal((await sourceOf(machine)).bundle?.hash, hash);
-  const { name, bundle } = await sourceOf(next);
-  assert.equal(name, 'a.js', "the name of the application's file may change");
-  assert.equal((await sourceOf({ module: machine, name: 'b' })).name, 'b');
-  const { text, map } = bundle!;
-  assert.doesNotMatch(text, /OLD/);
-  const line = text.split('\n').findIndex((one) => one.includes('NEW'));
-  const entry: { originalSource?: string; originalLine?: number } = new SourceMap(JSON.parse(map)).findEntry(line, 99);
-  assert.deepEqual([entry.originalSource, entry.originalLine], ['two.mjs', 2]);
-  assert.ok(Object.isExtensible(Object.prototype));
-  appendFileSync(join(folder, 'two.mjs'), '\n');
-  await assert.rejects(sourceOf(machine), /two\.mjs has changed since/);
+  assert.match(stdout, /npx scriptorium build --machine machine\.mjs --out machine\.built\.js/);
+  assert.equal((stdout + stderr).match(/the application runs/g)?.length, 1);
+  assert.ok(!existsSync(directory));
+}
+
+for (const declaration of ['const', 'export const'])
+  test(`\`${declaration} machine\` in the application's file is refused with the two files that it should be`, async () => {
+    const at = project({ 'app.mjs': application(`${IMPORT} ${declaration} machine = ${shop()};`) });
+    await assertWrongPlace(at('app.mjs'), /app\.mjs, together with the application that calls startNode/);
+  });
+
+for (const external of [[], ['scriptorium']])
+  test(`a machine in the application's bundle is refused with the command that builds it; external: [${external}]`, async () => {
+    const at = project({
+      'shop.mjs': `${IMPORT} export default ${shop()};`,
+      'app.mjs': application("import machine from './shop.mjs';"),
+    });
+    await build({
+      entryPoints: [at('app.mjs').pathname],
+      outfile: at('bundle.mjs').pathname,
+      bundle: true,
+      minify: true,
+      platform: 'node',
+      format: 'esm',
+      external,
+    });
+    await assertWrongPlace(at('bundle.mjs'), /the state machine is in \S+bundle\.mjs/);
+  });
+
+test('a built machine that was changed is refused, as a value and as a file', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop("'cheap'")};` });
+  await buildMachine({ module: at('shop.mjs'), out: at('built.mjs') });
+  writeFileSync(at('built.mjs'), readFileSync(at('built.mjs'), 'utf8').replace('cheap', 'costly'));
+  const refusal = { code: 'BAD_OPTION', message: /was changed after it was built; make it again/ };
+  await assert.rejects(sourceOf((await import(at('built.mjs').href)).default), refusal);
+  await assert.rejects(sourceOf(at('built.mjs')), refusal);
 });
 
-test('a default export leaves its server behind, which can be edited without a deploy', async () => {
-  const source = `export default make(1);\nexport const serve = ({ startNode }) => startNode('SERVER');`;
-  const { text, hash } = (await sourceOf((await load('server.mjs', source)).default)).bundle!;
-  assert.doesNotMatch(text, /SERVER/);
-  const edited = await load('edited.mjs', `export const first = [];\n${source.replace('SERVER', 'EDITED')}`);
-  assert.equal((await sourceOf(edited.default)).bundle!.hash, hash);
+test('a module that was built in the format 1 is still read', async () => {
+  const golden = new URL('../../../test/golden/machines/built-machine-v1.txt', import.meta.url);
+  const host = await MachineHost.start({ module: golden });
+  const [answer] = await host.read([Buffer.from('echo')]).finally(() => host.stop());
+  assert.deepEqual([host.machineName, String(Buffer.from(answer as Uint8Array))], ['echo', 'echo']);
 });
 
-test('what an importer changes is refused', async () => {
-  await load('rules.mjs', 'export const rates = {}, machine = make(rates);');
-  const source = `import { rates } from './rules.mjs'; export * from './rules.mjs'; process.on('exit', () => rates.a++);`;
-  await assert.rejects(sourceOf((await load('main.mjs', source)).machine), /`rates`, which .* changes \(main\.mjs:2/);
-});
-
-test('a change that no reading of the text finds is refused if the definition shows it', async () => {
-  const { machine } = await load(
-    'sly.mjs',
-    `const t = []; new Function('t', 't.push(1)')(t); export const machine = make(t);`,
-  );
-  await assert.rejects(sourceOf(machine), /differs in its initial state/);
+test('a build replaces what an earlier one has written, and no other file', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop()};`, 'own.js': 'mine', 'typed.d.ts': 'mine' });
+  const buildTo = (out: string) =>
+    scriptorium('build', '--machine', at('shop.mjs').pathname, '--out', at(out).pathname);
+  for (const _ of ['first', 'again']) assert.equal((await buildTo('out/built.js')).code, 0);
+  for (const out of ['own.js', 'typed.js'])
+    await assert.rejects(buildMachine({ module: at('shop.mjs'), out: at(out) }), /was not made by `scriptorium build`/);
+  assert.deepEqual([readFileSync(at('own.js'), 'utf8'), readFileSync(at('typed.d.ts'), 'utf8')], ['mine', 'mine']);
 });
 
 test('code that has the secret is refused', async () => {
   const secret = 'f'.repeat(64);
-  const { default: machine } = await load(
-    'secret.mjs',
-    `const all = { n: 1, secret: '${secret}' };\nexport default make(all.n);`,
-  );
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop(`'${secret}'`)};` });
+  const { default: machine } = await import(at('shop.mjs').href);
   await assert.rejects(sourceOf(machine, Buffer.from(`${secret}\n`)), /its code has the secret/);
-  const module = pathToFileURL(join(folder, 'secret.mjs'));
-  await assert.rejects(sourceOf({ module }, Buffer.from(secret, 'hex')), /its code has the secret/);
+  await assert.rejects(sourceOf({ module: at('shop.mjs') }, Buffer.from(secret, 'hex')), /its code has the secret/);
 });
 
 test("a module must be a URL, and a bundle's copy of the named logs finds the installed one", async () => {

@@ -1,9 +1,10 @@
-/** An application with an embedded node and an inline state machine, under `node --watch` and bundled by esbuild. */
+/** An application with an embedded node under `node --watch` and bundled by esbuild. */
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
+import { buildMachine } from '../../src/index.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -14,44 +15,50 @@ import { writeTree } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 
 /** It answers with its label, the result of its very first call, and the hash of the code that runs. */
-const watchedSource = ([http, own]: readonly number[], label: string, step: number): string => `
+const watchedApplication = ([http, own]: readonly number[], label: string): string => `
   import { createServer } from 'node:http';
   import { startNode } from 'scriptorium';
-  import { defineMachine } from 'scriptorium/machine';
+  import machine from './counter.mjs';
   console.log('${label} starts');
-  const machine = defineMachine({
-    name: 'counter',
-    state: () => ({ count: 0 }),
-    commands: (command) => ({ add: command((state) => (state.count += ${step})) }),
-  });
   const node = await startNode({ directory: 'data', address: '127.0.0.1:${own}', machine });
   const count = await node.commands.add(undefined, { deadlineMillis: 60_000 });
   const { code } = (await node.status()).worker;
   createServer((_, response) => response.end(['${label}', count, code].join(' '))).listen(${http});`;
 
-/** It prints what its copy of this package makes of the installed one's node, and exits in the middle of its writes. */
-const bundledSource = (schemas: string): string => `
-  import { ScriptoriumError, startNode } from 'scriptorium';
-  import { NAMED_LOGS, NamedLogs } from 'scriptorium/logs';
+const watchedMachine = (step: number): string => `
+  import { defineMachine } from 'scriptorium/machine';
+  export default defineMachine({
+    name: 'counter',
+    state: () => ({ count: 0 }),
+    commands: (command) => ({ add: command((state) => (state.count += ${step})) }),
+  });`;
+
+const bundledMachine = (schemas: string): string => `
   import { defineMachine, Refusal } from 'scriptorium/machine';
   import * as z from '${schemas}';
-  console.log('starts', NAMED_LOGS.module.protocol);
-  const settings = { least: 0, directory: process.argv[2] };
-  const machine = defineMachine({
+  export default defineMachine({
     name: 'counter',
     state: () => ({ count: 0 }),
     commands: (command) => ({
       add: command(z.number(), (state, amount) => {
-        if (amount < settings.least) throw new Refusal('NEGATIVE');
+        if (amount < 0) throw new Refusal('NEGATIVE');
         return (state.count += amount);
       }),
     }),
-  });
-  startNode({ directory: settings.directory, machine }).then(async (node) => {
+  });`;
+
+/** It prints what its copy of this package makes of the installed one's node, and exits in the middle of its writes. */
+const BUNDLED_APPLICATION = `
+  import { ScriptoriumError, startNode } from 'scriptorium';
+  import { NAMED_LOGS, NamedLogs } from 'scriptorium/logs';
+  import { Refusal } from 'scriptorium/machine';
+  import machine from './counter.built.mjs';
+  console.log('starts', NAMED_LOGS.module.protocol);
+  startNode({ directory: process.argv[2], machine }).then(async (node) => {
     const add = (amount, writer = 0) => node.commands.add(amount, { deadlineMillis: 60_000 + writer });
     const get = (handler, path) => handler.fetch(new Request('http://app' + path)).then((answer) => answer.text());
     console.log(
-      await add(z.parse(z.literal(1), 1)),
+      await add(1),
       await add(-1).catch((error) => error instanceof Refusal && error.code),
       await add('1').catch((error) => error instanceof ScriptoriumError && error.code),
       await new NamedLogs(node, { deadlineMillis: 60_000 }).log('a').append(Buffer.from('news')),
@@ -65,8 +72,8 @@ const bundledSource = (schemas: string): string => `
 
 const LIBRARIES = ['node_modules/zod', 'node_modules/valibot'];
 
-function project(source: string): string {
-  const folder = writeTree({ 'app.mjs': source });
+function project(application: string, machine: string): string {
+  const folder = writeTree({ 'app.mjs': application, 'counter.mjs': machine });
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(ROOT, join(folder, 'node_modules/scriptorium'));
   for (const name of LIBRARIES) symlinkSync(join(ROOT, name), join(folder, name));
@@ -77,8 +84,9 @@ function project(source: string): string {
 async function bundle(folder: string, format: 'cjs' | 'esm', minify: boolean, external: string[]): Promise<string> {
   const outfile = join(folder, format === 'cjs' ? 'out/bundle.cjs' : 'out/bundle.mjs');
   const entryPoints = [join(folder, 'app.mjs')];
+  await buildMachine({ module: join(folder, 'counter.mjs'), out: join(folder, 'counter.built.mjs') });
   await build({ entryPoints, outfile, format, minify, external, bundle: true, platform: 'node', logLevel: 'error' });
-  for (const name of ['app.mjs', ...LIBRARIES]) rmSync(join(folder, name));
+  for (const name of ['app.mjs', 'counter.mjs', 'counter.built.mjs', ...LIBRARIES]) rmSync(join(folder, name));
   return outfile;
 }
 
@@ -87,18 +95,19 @@ for (const node of budget(['node24'], ['node', 'node24', 'node26']))
     skip: missing(node),
   }, async (context) => {
     const ports = await freePorts(2);
-    const folder = project(watchedSource(ports, 'first', 1));
+    const folder = project(watchedApplication(ports, 'first'), watchedMachine(1));
     const application = new Application(context, folder, ports[0]!, [node, '--watch', 'app.mjs']).start();
-    const edit = (label: string, step: number): Promise<string> => {
-      writeTree({ 'app.mjs': watchedSource(ports, label, step) }, folder);
-      return until(label, () => application.answer().then((text) => (text.startsWith(label) ? text : undefined)));
-    };
-    assert.match(await application.answer(), /^first 1 /);
-    const hash = /^second 11 (\w{32})$/.exec(await edit('second', 10))?.[1];
-    assert.ok(hash, application.output);
-    // Every run sees in test/embed/machine-source.test.ts that such an edit keeps the hash.
-    if (budget(false, true)) assert.equal(await edit('third', 10), `third 21 ${hash}`);
+    const answerLike = (wanted: RegExp): Promise<string> =>
+      until(`${wanted}`, () => application.answer().then((text) => (wanted.test(text) ? text : undefined)));
+    const firstHash = /^first 1 (\w{32})$/.exec(await application.answer())?.[1];
+    assert.ok(firstHash, application.output);
     assert.equal(application.output.match(/first starts/g)?.length, 1, application.output);
+
+    writeTree({ 'app.mjs': watchedApplication(ports, 'second') }, folder);
+    assert.equal(await answerLike(/^second/), `second 2 ${firstHash}`);
+
+    writeTree({ 'counter.mjs': watchedMachine(10) }, folder);
+    assert.match(await answerLike(/^second (?!2 )/), /^second 12 /);
   });
 
 const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
@@ -106,7 +115,7 @@ const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
 );
 for (const { format, minify, external } of budget([BUILDS[0]!], BUILDS))
   test(`a bundle runs a node and its handlers, by the installed package: ${JSON.stringify({ format, minify, external })}`, async () => {
-    const folder = project(bundledSource(budget('valibot', 'zod')));
+    const folder = project(BUNDLED_APPLICATION, bundledMachine(budget('valibot', 'zod')));
     const file = await bundle(folder, format, minify, external);
     const run = () => runCommand(process.execPath, file, join(folder, 'data'));
     const { code, stdout, stderr } = await run();

@@ -1,9 +1,9 @@
 /** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
 
-import { basename } from 'node:path';
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { WRONG_MACHINE } from '../../net/status/status.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../start-worker.ts';
 import type { Release } from '../typed/release/release.ts';
@@ -23,15 +23,12 @@ export interface ServersOptions {
 export class Servers {
   readonly #options: ServersOptions;
   readonly #rig: Rig;
-  /** The log is for one name, whatever the files of later releases are called. */
-  readonly #machineName: string;
   #release: Release;
   #failure: { readonly cause: unknown } | null = null;
 
   private constructor(release: Release, rig: Rig, options: ServersOptions) {
     this.#options = options;
     this.#release = release;
-    this.#machineName = decodeURIComponent(basename(release.module.pathname));
     this.#rig = rig;
   }
 
@@ -94,8 +91,11 @@ export class Servers {
         return statuses.every(({ code }) => code === next.bundle.hash) || undefined;
       });
     } catch (error) {
+      // A worker whose machine has another name gives up or applies nothing. The other worker has gone on serving.
+      const isOtherMachine = isScriptoriumError(error) && error.code === 'CODE_MISSING';
+      if (isOtherMachine) this.#failure = null;
       await this.#roll(old);
-      throw error;
+      throw isOtherMachine ? new ScriptoriumError('CHANGE_REFUSED', error.message, { cause: error }) : error;
     }
   }
 
@@ -130,7 +130,7 @@ export class Servers {
   async #startWorker(id: string): Promise<void> {
     const { clock, logger, services } = this.#options;
     const { module, bundle } = this.#release;
-    const machine = { module, name: this.#machineName };
+    const machine = { module };
     // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
     const overrides = { clock, bundle, execArgv: [] };
     this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
@@ -141,7 +141,12 @@ export class Servers {
   }
 
   async #allReady(): Promise<void> {
-    await this.#until('a worker is not ready', () => this.workers.every((one) => !one.whyNotReady()) || undefined);
+    await this.#until('a worker is not ready', () => {
+      const reasons = this.workers.flatMap((one) => one.whyNotReady() ?? []);
+      const [, mismatch] = reasons.find((reason) => reason.includes(WRONG_MACHINE))?.split(`${WRONG_MACHINE}: `) ?? [];
+      if (mismatch !== undefined) throw new ScriptoriumError('CODE_MISSING', mismatch);
+      return reasons.length === 0 || undefined;
+    });
   }
 
   /** Servers announce no change of their status, so it is polled. Rejects with the cause if one has given up. */

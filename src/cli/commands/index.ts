@@ -19,6 +19,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'run a scribe and a worker on one port, alone or with peers',
       command: async () => (await import('./run/node.ts')).node,
     },
+    build: {
+      summary: 'build a state machine beforehand, for an application that is itself bundled',
+      command: async () => (await import('./run/build.ts')).build,
+    },
     init: {
       summary: 'make a cluster, or one scribe of it on another host',
       command: async () => (await import('./run/init.ts')).init,

@@ -3,87 +3,77 @@
  * the host: workers compare its hash.
  */
 
-import { realpathSync } from 'node:fs';
+import { readFileSync, realpathSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { restoreNonBlocking } from '../../base/line-output.ts';
-import {
-  type Bundle,
-  type CallLocation,
-  HOST_REQUIRE,
-  hashOf,
-  isOwnPackage,
-  type NativePackage,
-  NOWHERE,
-  runtimeOf,
-  withSettings,
-} from './code.ts';
+import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE, runtimeOf } from './code.ts';
+import { isBuiltModule, printBuiltModule, readBuiltModule } from './programs/built-machine.ts';
 import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
+import { checkHostAccess, type Import, MARK_HOST_GLOBALS, UNMARK_HOST_GLOBALS } from './programs/host-access.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
+import { checkOwnModule, wrongPlace } from './programs/own-module.ts';
 
 const EXTERNAL = 'external';
 
 /**
- * Bundles a state machine's module as a worker does. `onPath` hears of each file before it is read, and of each that a
- * relative import may mean, even if it is missing.
- * @example const { hash } = await bundleModule(new URL('./machine.js', import.meta.url));
- * @throws STATE_MACHINE_FAILED if a file is missing or has an error; the message says where.
+ * Bundles a state machine's module. Every way to name a machine leads here, so the same checks hold for all. A module that
+ * `scriptorium build` has made is only read, and needs no bundler. `onPath` hears of each file before it is read, and of each that
+ * a relative import may mean, even if it is missing.
+ * @throws BAD_OPTION if the machine is not a module of its own, or is a typed one that uses its host. STATE_MACHINE_FAILED if a
+ * file is missing or has an error; the message says where.
  */
 export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
-  return (await build(module.href, async () => ({ entry: realpathSync(fileURLToPath(module)) }), onPath)).bundle;
-}
-
-/**
- * Bundles one call that makes a state machine with what it depends on, and without the rest of its application.
- * @param stack - The call, and then those that have led to it. If it depends on the parameters of a function that returns its
- * value, the call of that function is bundled. `module` is the file of the call that was taken.
- * @param main - The path of the application's first file. With it, changes that the call's importers make are seen too.
- * @example const { module, bundle } = await bundleCall([{ path: '/app/server.js', line: 4, column: 17 }]);
- * @throws BAD_OPTION if it depends on the process or the running application; STATE_MACHINE_FAILED as `bundleModule` does.
- */
-export async function bundleCall(
-  stack: readonly CallLocation[],
-  main?: string,
-): Promise<{ module: URL; bundle: Bundle }> {
-  const { moduleOfCall } = await import('./slice/module-of-call.ts');
-  return await build(`in ${stack[0]?.path}`, (esbuild) => moduleOfCall(esbuild, stack, main));
-}
-
-/** `read` names the first file, and may give a text that stands in for it. */
-async function build(
-  name: string,
-  read: (esbuild: typeof Esbuild) => Promise<{ entry: string; text?: string }>,
-  onPath?: (path: string) => void,
-): Promise<{ module: URL; bundle: Bundle }> {
-  const esbuild = privateEsbuild();
   let directory = '';
   try {
-    const { entry, text: contents } = await read(esbuild);
+    const entry = realpathSync(fileURLToPath(module));
     directory = dirname(entry);
+    if (await isBuiltModule(entry)) return await readBuiltModule(entry);
+    return await bundleSource(entry, onPath).catch((error: unknown) => {
+      // A whole application often cannot be bundled, and may run where there is no bundler. That is not what its user must mend.
+      if (!(error instanceof ScriptoriumError)) checkOwnModule(entry, readFileSync(entry, 'utf8'));
+      throw error;
+    });
+  } catch (cause) {
+    if (cause instanceof ScriptoriumError) throw cause;
+    const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
+    throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
+  }
+}
+
+async function bundleSource(entry: string, onPath?: (path: string) => void): Promise<Bundle> {
+  const esbuild = privateEsbuild();
+  try {
+    const directory = dirname(entry);
     const packages = new Map<string, NativePackage>();
+    const imports: Import[] = [];
     const { outputFiles, metafile } = await esbuild.build({
       ...SETTINGS,
       absWorkingDir: directory,
-      ...(contents === undefined
-        ? { entryPoints: [entry] }
-        : { stdin: { contents, resolveDir: directory, sourcefile: 'inline-machine.mjs' } }),
-      plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
+      entryPoints: [entry],
+      plugins: [noteImports(imports), externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
     const built = { text: withoutPaths(output('.js'), Object.keys(metafile.inputs)), map: output('.js.map') };
+    checkOwnModule(entry, built.text);
     const runtime = await runtimeOf(built);
-    const { text: bare, map } = runtime === null ? built : await withoutLayout(esbuild, built);
-    const text = runtime?.seal(bare) ?? bare;
-    return {
-      module: pathToFileURL(entry),
-      bundle: { hash: hashOf(text), text, map, packages: [...packages.values()] },
-    };
-  } catch (cause) {
-    if (cause instanceof ScriptoriumError) throw cause;
-    const message = `the state machine ${name} cannot be loaded: ${reasonOf(cause, directory)}`;
-    throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
+    if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
+    if (Object.values(metafile.outputs).every(({ exports }) => exports.length === 0))
+      throw wrongPlace(entry, `${entry} does not export its state machine`);
+    // esbuild keeps some line breaks and comments of the source, by which a formatter would make new code. So the text is printed
+    // without any, and then in one layout. Bundles without a runtime keep theirs: their hashes are in the logs of state machines
+    // that have no snapshot, and so cannot be deployed again.
+    const dense = await printAgain(esbuild, built.text, built.map, {
+      minifyWhitespace: true,
+      define: MARK_HOST_GLOBALS,
+    });
+    checkHostAccess(dense, imports, directory);
+    // Dense text will not do: a failing `assert` of Node.js 24 parses its line, and throws a SyntaxError if that begins in a template.
+    const { code, map } = await printAgain(esbuild, dense.code, dense.map, { define: UNMARK_HOST_GLOBALS });
+    const text = runtime.seal(code);
+    return { hash: hashOf(text), text, map, packages: [...packages.values()] };
   } finally {
     await esbuild.stop();
     restoreNonBlocking();
@@ -107,20 +97,12 @@ export async function asCommonJs({ text }: Bundle): Promise<string | null> {
   }
 }
 
-/** A module with all that it imports, as the text of one file that can be bundled again on another host. */
+/** A module with all that it imports, as the text of one file that has the same hash on another host. */
 export async function portableModule(path: string): Promise<string> {
-  const { text, packages } = await bundleModule(pathToFileURL(path));
-  if (packages.length === 0) return text.slice(text.indexOf('\n') + 1); // without the banner, which would hide `require`
-  const message = `${path} cannot be sent to other hosts: it imports the native package ${packages[0]?.name}`;
+  const bundle = await bundleModule(pathToFileURL(path));
+  if (bundle.packages.length === 0) return printBuiltModule(bundle, basename(path));
+  const message = `${path} cannot be sent to other hosts: it imports the native package ${bundle.packages[0]?.name}`;
   throw new ScriptoriumError('BAD_OPTION', message);
-}
-
-/** The hash of the code of workers that were given `portableModule` as a file `.mjs`; null if there can be none. */
-export async function portableHash(path: string, settings?: string): Promise<string | null> {
-  const text = await portableModule(path).catch(() => null);
-  return (
-    text && withSettings((await build(path, async () => ({ entry: realpathSync(path), text }))).bundle, settings).hash
-  );
 }
 
 const SETTINGS = {
@@ -177,6 +159,16 @@ function externals(directory: string, packages: Map<string, NativePackage>): Esb
   return { name: EXTERNAL, setup };
 }
 
+function noteImports(imports: Import[]): Esbuild.Plugin {
+  const setup = (build: Esbuild.PluginBuild): void => {
+    build.onResolve({ filter: /^[^./]/, namespace: 'file' }, ({ path, importer }) => {
+      imports.push({ specifier: path, importer });
+      return undefined;
+    });
+  };
+  return { name: 'imports', setup };
+}
+
 function reportPaths(onPath: (path: string) => void): Esbuild.Plugin {
   const setup = (build: Esbuild.PluginBuild): void => {
     build.onResolve(
@@ -198,23 +190,16 @@ function withoutPaths(text: string, paths: readonly string[]): string {
     );
 }
 
-/**
- * esbuild keeps some line breaks and comments of the source, by which a formatter would make new code. Bundles without a
- * runtime keep them: their hashes are in the logs of state machines that have no snapshot, and so cannot be deployed again.
- */
-async function withoutLayout(
+/** The new source map leads to the same sources as `map`. */
+function printAgain(
   esbuild: typeof Esbuild,
-  { text, map }: Pick<Bundle, 'text' | 'map'>,
-): Promise<Pick<Bundle, 'text' | 'map'>> {
+  text: string,
+  map: string,
+  options: Pick<Esbuild.TransformOptions, 'minifyWhitespace' | 'define'>,
+): Promise<{ code: string; map: string }> {
   const { target, sourcemap, sourcesContent, legalComments, logLevel } = SETTINGS;
-  const print = (from: { code: string; map: string }, minifyWhitespace: boolean) =>
-    esbuild.transform(
-      `${from.code}//# sourceMappingURL=data:application/json;base64,${Buffer.from(from.map).toString('base64')}`,
-      { minifyWhitespace, target, sourcemap, sourcesContent, legalComments, logLevel },
-    );
-  // Dense text will not do: a failing `assert` of Node.js 24 parses its line, and throws a SyntaxError if that begins in a template.
-  const uniform = await print(await print({ code: text, map }, true), false);
-  return { text: uniform.code, map: uniform.map };
+  const withMap = `${text}//# sourceMappingURL=data:application/json;base64,${Buffer.from(map).toString('base64')}`;
+  return esbuild.transform(withMap, { ...options, target, sourcemap, sourcesContent, legalComments, logLevel });
 }
 
 function labelled(label: string): string {

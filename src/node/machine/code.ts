@@ -39,16 +39,6 @@ export interface NativePackage {
   readonly directory: string;
 }
 
-/** Where a call stands, as a stack trace names it. */
-export interface CallLocation {
-  /** The absolute path of the file. */
-  readonly path: string;
-  /** Counts from 1. */
-  readonly line: number;
-  /** Counts from 1. */
-  readonly column: number;
-}
-
 /** What a thread runs: a bundle, or the URL of a state machine of this package. */
 export type Program = Bundle | { readonly module: string };
 
@@ -133,6 +123,9 @@ export const isSameCode = (one: MachineCode, other: MachineCode): boolean => one
 
 export const describeCode = (code: MachineCode): string =>
   versionOf(code) === null ? `${code.file} with the hash ${code.hash}` : `version ${versionOf(code)} of ${code.file}`;
+
+/** What `status` shows for a state machine of bytes that has no `name`. */
+export const UNNAMED = 'unnamed state machine';
 
 /** A name as it stands in the log, where it must not look like a path. */
 export function plainName(name: string): string {

@@ -30,6 +30,12 @@ export interface CodeChange {
 /** The byte contract. All methods are synchronous, and the same commands must give the same state on every worker. */
 export interface StateMachine {
   /**
+   * The identity of the state machine, such as `counter`. A worker whose machine has another name is refused, and
+   * such code never takes over the state. The file may be called anything. A machine without a name can get one by a deploy; until
+   * then, any code whose `restore` accepts the state takes it over.
+   */
+  readonly name?: string;
+  /**
    * Applies one committed command, valid only during the call, and returns its result, if any. A thrown error becomes
    * the result (R33), so it must be deterministic too. A result has at most 4 MiB. All results of one log batch have at
    * most 16 MiB: a result beyond that is dropped, and its caller gets TOO_LARGE with outcome `executed`.

@@ -12,14 +12,14 @@ import { decodeResults } from '../../wire/results.ts';
 import { decodeThrown } from '../../wire/thrown-error.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
 import { asStateDigest, type Checkpoint } from './checkpoint.ts';
-import { describeCode, isSameCode, settingsTextOf } from './code.ts';
+import { describeCode, isSameCode, plainName, settingsTextOf, UNNAMED, versionOf } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { type FlatTask, flattenApply, flattenRead, unflattenResults } from './flat-messages.ts';
 import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
-import { RunningCode } from './running-code.ts';
+import { areOtherMachines, logIsForOtherMachine, RunningCode } from './running-code.ts';
 import type {
   ApplyTask,
   FlatResults,
@@ -46,11 +46,14 @@ const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-o
 
 /** Which state machine a worker runs, and within which limits. */
 export interface MachineOptions {
-  /** File URL of the module whose default export is a `StateMachineFactory`. It is bundled once, at the start. */
+  /**
+   * File URL of the module that exports the state machine, or of what `scriptorium build` has made of it. It is read once, at the
+   * start. The machine is what `defineMachine` has returned, or a `StateMachineFactory` that is the default export.
+   */
   readonly module: URL;
   /**
-   * Name of the state machine in the log and in `status`.
-   * @defaultValue the file name of its module
+   * The name of a state machine of this package, which also has a `version`. Any other machine has its `name` in its code.
+   * @internal
    */
   readonly name?: string;
   /**
@@ -118,6 +121,8 @@ export class MachineHost {
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
+  /** The `name` of the loaded state machine; null if it has none. */
+  #name: string | null = null;
   /** Those that the loaded state machine names. */
   requiredServices: readonly string[] = [];
   /** Those that the loaded state machine runs with, as they were given. */
@@ -213,9 +218,10 @@ export class MachineHost {
     return this.#runningCode.isNamed;
   }
 
-  /** Name of the state machine: that of the module that runs now, or what the options say. */
+  /** The name of the state machine that runs now, as `status` and snapshots have it. */
   get machineName(): string {
-    return this.code.file;
+    const { own } = this.library;
+    return versionOf(own) === null ? plainName(this.#name ?? UNNAMED) : own.file;
   }
 
   get #runningCode(): RunningCode {
@@ -340,14 +346,16 @@ export class MachineHost {
     const program = await this.library.programOf(code);
     const { services } = this.#options;
     const from = { file: this.code.file, hash: this.code.hash };
-    const loading = { program, home: this.library.home.href, services, isFirst, from };
+    const loading = { program, home: this.library.home.href, services, isFirst, from, name: this.#name };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
-    const { refusal, canSnapshot, requiredServices } = outcome as LoadOutcome;
+    const { refusal, name, canSnapshot, requiredServices } = outcome as LoadOutcome;
+    if (areOtherMachines(name, this.#name)) throw logIsForOtherMachine(String(name), this.machineName);
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
     this.requiredServices = requiredServices;
     this.settings = decodeSettings(settingsTextOf(program));
+    this.#name = name;
     this.#loaded = code;
     if (isFirst) this.#digests = []; // they are of the initial state of other code
     this.observer?.changed();
@@ -474,12 +482,13 @@ export class MachineHost {
         isBackground,
         ...shared,
       });
-      const { refusal, canSnapshot, requiredServices } = loaded as LoadOutcome;
+      const { refusal, name, canSnapshot, requiredServices } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
       this.requiredServices = requiredServices;
       this.settings = decodeSettings(settingsTextOf(code.program));
-      this.#code = new RunningCode(own);
+      this.#name = name;
+      this.#code = new RunningCode(own, { name: this.machineName, isBundled: versionOf(own) === null });
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(error));
     }

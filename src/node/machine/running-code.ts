@@ -1,18 +1,44 @@
-/** Which code runs a state machine, and which orders in the log to replace it are obeyed. Every worker decides alike. */
+/**
+ * Which code runs a state machine, and which orders in the log to replace it are obeyed. Every worker decides alike.
+ *
+ * A worker must not apply a log that is for another state machine. The identity of a machine is its `name`. The log has a file's
+ * name beside the hash of each bundle, but that is only a label: the same machine is `seats.ts` under tsx and `seats.js` once
+ * it is compiled. So a worker loads the code that the log names, as it must anyway, and compares the name that it finds there
+ * with that of its own machine. Engines and the machines of this package have no bundle, and their label is their name.
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANY_HASH, isNamingCommand, type MachineCode, type Swap } from '../../core/types.ts';
-import { describeCode, isSameCode } from './code.ts';
+import { describeCode, isSameCode, versionOf } from './code.ts';
+
+const MODULE_FILE = /\.[cm]?[jt]sx?$/;
+
+/** Whether two names, null for a machine that has none, are known to belong to different state machines. */
+export const areOtherMachines = (one: string | null, other: string | null): boolean =>
+  one !== null && other !== null && one !== other;
+
+export function logIsForOtherMachine(logged: string, own: string): ScriptoriumError {
+  const problem = `the log is for the state machine "${logged}", and this worker runs "${own}"`;
+  const remedy =
+    'start it with the machine or engine with which the cluster began, and do not change the `name` of a machine';
+  return new ScriptoriumError('CODE_MISSING', `${problem}; ${remedy}`);
+}
+
+/** The state machine or engine that a worker was started with. */
+interface OwnMachine {
+  /** As `status` shows it. */
+  readonly name: string;
+  readonly isBundled: boolean;
+}
 
 export class RunningCode {
-  /** The code that the worker was started with. */
-  readonly #own: MachineCode;
+  readonly #ownMachine: OwnMachine;
   #now: MachineCode;
   #isLogged = false;
   #isNamed = false;
 
-  constructor(own: MachineCode) {
-    this.#own = own;
+  constructor(own: MachineCode, ownMachine: OwnMachine) {
+    this.#ownMachine = ownMachine;
     this.#now = own;
   }
 
@@ -56,12 +82,13 @@ export class RunningCode {
   }
 
   #checkName(logged: MachineCode): void {
-    const { file } = this.#own;
-    if ([logged, ...(logged.overrides ?? [])].some((code) => code.file === file)) return;
-    const message = `the log is for the state machine "${logged.file}", and this worker runs "${file}"`;
-    throw new ScriptoriumError(
-      'CODE_MISSING',
-      `${message}; give it the --machine or --engine with which the cluster began, or that name as \`machine.name\``,
-    );
+    const { name, isBundled: isOwnBundled } = this.#ownMachine;
+    const isLoggedBundled = versionOf(logged) === null;
+    // The names of two bundles are compared when the logged one is loaded.
+    if (isOwnBundled && isLoggedBundled) return;
+    if (!isLoggedBundled && logged.file === name) return;
+    // A snapshot of an earlier version may have the name of a file and no hash. That says only that it was made by a module.
+    if (isOwnBundled && logged.hash === ANY_HASH && MODULE_FILE.test(logged.file)) return;
+    throw logIsForOtherMachine(logged.file, name);
   }
 }

@@ -113,6 +113,8 @@ export interface SwapTask {
   readonly isFirst: boolean;
   /** The code that has run so far, as the log names it. */
   readonly from: MachineCode;
+  /** The `name` of the state machine that has run so far; null if it has none. */
+  readonly name: string | null;
 }
 
 /** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */
@@ -153,6 +155,8 @@ export type Reply =
 export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
   readonly refusal: string | null;
+  /** Null if the state machine has no `name`, or could not be made. */
+  readonly name: string | null;
   readonly canSnapshot: boolean;
   readonly requiredServices: readonly string[];
 }

@@ -18,6 +18,7 @@ import { MemoryMeter, type StateKind } from './memory/memory-meter.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
+import { areOtherMachines } from './running-code.ts';
 import type {
   FlatResults,
   LoadOutcome,
@@ -216,7 +217,13 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
 async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   const next = await create(task).catch(rethrowExplained).catch(textOf);
   if (typeof next === 'string') return outcomeOf(next);
+  const name = nameOf(next);
+  if (task.isFirst && areOtherMachines(task.name, name)) return { ...outcomeOf('it is another state machine'), name };
   try {
+    if (!task.isFirst && task.name !== null && name !== task.name)
+      throw new Error(
+        `the state belongs to the machine ${task.name}, and this code ${name === null ? 'has no name' : `is named ${name}`}`,
+      );
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     let steps = 0;
     machine.swap(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
@@ -231,8 +238,16 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
 
 const outcomeOf = (made: StateMachine | string): LoadOutcome =>
   typeof made === 'string'
-    ? { refusal: made, canSnapshot: false, requiredServices: [] }
-    : { refusal: null, canSnapshot: made.snapshot !== undefined, requiredServices: made.requiredServices ?? [] };
+    ? { refusal: made, name: null, canSnapshot: false, requiredServices: [] }
+    : {
+        refusal: null,
+        name: nameOf(made),
+        canSnapshot: made.snapshot !== undefined,
+        requiredServices: made.requiredServices ?? [],
+      };
+
+/** Code that is in a log already may have a `name` of another kind, for a purpose of its own. It must still load. */
+const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'string' && name !== '' ? name : null);
 
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
@@ -258,7 +273,8 @@ function whyUnserved({ requiredServices, report }: StateMachine, services: LoadT
 }
 
 function checked(factory: unknown, settings: MachineSettings): StateMachine | string {
-  if (typeof factory !== 'function') return 'it has no state machine factory as its default export';
+  if (typeof factory !== 'function')
+    return 'it has no state machine factory as its default export, and not exactly one export that defineMachine has made';
   let machine: StateMachine;
   try {
     machine = (factory as StateMachineFactory)(settings);

@@ -123,7 +123,7 @@ class EngineHost implements StateHost {
   private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
     this.machineName = plainName(name);
     this.code = { file: this.machineName, hash: hashOf(server.version) };
-    this.#running = new RunningCode(this.code);
+    this.#running = new RunningCode(this.code, { name: this.machineName, isBundled: false });
     this.#server = server;
     this.#crashes = crashes;
     this.#crash = crash;

@@ -1,6 +1,7 @@
 /** The options of a worker, and their check. */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import {
@@ -160,7 +161,7 @@ export const retentionOf = ({
   millis: number;
 } => ({ bytes: retainLogBytes, millis: retainLogMillis });
 
-const checkMachine = optionsCheck<MachineOptions>({
+const checkMachineFields = optionsCheck<MachineOptions>({
   module: required(
     rule("a URL, such as new URL('./machine.js', import.meta.url)", (value) => TEXT.accepts((value as URL)?.href)),
   ),
@@ -170,6 +171,16 @@ const checkMachine = optionsCheck<MachineOptions>({
   runDeadlineMillis: NUMBER,
   version: integer(1, 99_999_999),
 });
+
+const checkMachine: typeof checkMachineFields = (machine, path) => {
+  checkMachineFields(machine, path);
+  const { name, version } = machine as MachineOptions;
+  if (name !== undefined && version === undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'machine.name: a state machine has its `name` in its own code; write it there',
+    );
+};
 
 /** Options of `WorkerNode.takeSnapshot`. */
 export interface SnapshotOptions {

@@ -4,7 +4,7 @@ import { loadSequences, Trials } from '../../apps/testing/check/trials.ts';
 import { releaseWithSettings } from '../../apps/typed/release/with-settings.ts';
 import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
-import { bundleModule, portableHash } from '../../node/machine/bundle.ts';
+import { bundleModule } from '../../node/machine/bundle.ts';
 import { importCalls, refuse } from './calls-module.ts';
 import type { Run } from './thread.ts';
 
@@ -31,8 +31,6 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
   const copy = () =>
     new Trials<Parameters<Run>[0], Awaited<ReturnType<Run>>>(setup, new URL('./thread.js', import.meta.url));
   await using first = copy();
-  // A fleet runs a bundle of the bundle.
-  const hashes = [bundle.hash, allowRandomCommands && (await portableHash(machine, bundle.settings))];
   const { typed, canSnapshot } = await first.description;
   const commands = commandInputs(typed, given.commands, DRAWN_INPUTS, seed);
   if (commands.length === 0) refuse('--machine: no command is known; give --calls, a module that exports `commands`');
@@ -61,7 +59,7 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
       if (!allowRandomCommands)
         refuse(`made-up commands would change this cluster's state for good: nothing was written; ${remedy}`);
       const how = 'deploy it there, or make a fleet with `fleet up --machine`';
-      if (!hashes.includes(leader.code))
+      if (leader.code !== bundle.hash)
         refuse(
           `the code of these workers (${leader.machine}) is not that of --machine with --machine-settings: nothing was written; ${how}`,
         );

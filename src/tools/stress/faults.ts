@@ -167,7 +167,7 @@ export const FAULTS = {
   swap: async (cluster, random) => {
     const version = newVersion(random);
     await command(cluster, 'swap', '--machine', writeMachine(cluster.machineDirectory, version));
-    return `the state machine is store-${version}.mjs now`;
+    return `the code is store-${version}.mjs now`;
   },
   deploy: async (cluster, random) => {
     const release = newVersion(random);

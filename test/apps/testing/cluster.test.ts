@@ -71,7 +71,10 @@ test('a state machine of bytes sees the clock and gets no other command; nothing
 });
 
 test('a machine that workers cannot find is refused', async () => {
-  await assert.rejects(testCluster(new URL('./machines/shop.js', import.meta.url)), /shop\.js has no default export/);
+  await assert.rejects(
+    testCluster(new URL('./machines/shop.js', import.meta.url)),
+    /shop\.js cannot be loaded: it has no state machine/,
+  );
   await assert.rejects(testCluster((() => ({})) as never), /not made by defineMachine/);
   await assert.rejects(testCluster('./shop.ts' as never), /give the URL of its module/);
 });

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { Client } from '../../../src/node/client/client.ts';
 import { testCluster } from '../../../src/testing.ts';
 import { writeTree } from '../../harness/temporary.ts';
+import metronome from './machines/metronome.ts';
 import first from './machines/shop-1.ts';
 import second from './machines/shop-2.ts';
 import broken from './machines/shop-2-broken.ts';
@@ -32,6 +33,7 @@ test('state and timers last through failovers, a restart and deploys', async (co
 
   await assert.rejects(cluster.deploy(broken), { code: 'CHANGE_REFUSED', message: /no way from here/ });
   assert.equal(await queries.version(), 1);
+  await assert.rejects(cluster.deploy(metronome), { code: 'CHANGE_REFUSED', message: /runs "metronome"/ });
   const next = await cluster.deploy(second);
   assert.equal(await next.queries.version(), 2);
   await cluster.restart();

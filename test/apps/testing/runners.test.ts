@@ -31,13 +31,15 @@ const testFile = (runner: string, head: string): string => `
 
 const IMPORTED = "import machine from './metronome.ts';";
 const METRONOME = readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8');
-const INLINE = `interface Moved {\n  lines: number;\n}\n${METRONOME.replace('export default', 'const machine: any =')}`;
+const NAMED = METRONOME.replace('export default', 'export const metronome =');
+const IMPORTED_BY_NAME = "import { metronome as machine } from './named.ts';";
 
 /** Resolves with what the runner has printed. */
 async function run(files: Record<string, string>, node: string, ...args: string[]): Promise<string> {
   const cwd = writeTree({
     'package.json': '{ "type": "module" }',
     'metronome.ts': METRONOME,
+    'named.ts': NAMED,
     ...files,
   });
   for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
@@ -60,15 +62,15 @@ test('node:test, with the URL of a module in TypeScript', async () => {
 
 /** A Node.js that strips types. */
 const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
-test('node:test, with a definition in the file of the test', { skip: missing(NEW_NODE) }, async () => {
-  const files = { 'a.test.ts': testFile('node:test', INLINE) };
+test('node:test, with a machine that is imported by its name', { skip: missing(NEW_NODE) }, async () => {
+  const files = { 'a.test.ts': testFile('node:test', IMPORTED_BY_NAME) };
   // `--watch` sets this variable, and never ends.
   assert.match(await run(files, 'env', 'WATCH_REPORT_DEPENDENCIES=1', NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of budget(['threads'], ['forks', 'threads']))
-  test(`vitest, with an imported and an inline definition, two files at once in ${pool}`, async () => {
-    const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', INLINE) };
+  test(`vitest, with a default and a named export, two files at once in ${pool}`, async () => {
+    const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED_BY_NAME) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
     assert.match(await run(files, process.execPath, ...args), /Tests +4 passed/);
   });

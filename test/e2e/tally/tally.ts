@@ -5,6 +5,7 @@ export function createTally(version: number, refuses: (count: number) => boolean
   let count = 0;
   const answer = (): Uint8Array => Buffer.from(`${version} ${count}`);
   return {
+    name: 'tally',
     apply() {
       count++;
       return answer();

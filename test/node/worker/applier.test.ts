@@ -136,14 +136,14 @@ test('M07: a worker does not go on with a log that was written for other code th
 });
 
 test('M07: a worker does not go on with a log that is for another state machine', async () => {
-  const host = await startHost({ module: TALLY, name: 'tally' });
+  const host = await startHost({ module: TALLY });
   assert.equal(host.isNamed, false);
   await host.swap(namingCommand('tally'), 2);
   assert.equal(host.isNamed, true);
   await host.swap(namingCommand('key-value store'), 3); // came too late, so it says nothing
   await host.stop();
 
-  const wrong = await startHost({ module: TALLY, name: 'tally' });
+  const wrong = await startHost({ module: TALLY });
   const message = /the log is for the state machine "key-value store", and this worker runs "tally"/;
   await assert.rejects(wrong.swap(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
   await wrong.stop();

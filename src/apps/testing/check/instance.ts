@@ -5,6 +5,7 @@ import { decodeSettings } from '../../../base/machine-settings.ts';
 import { HOST_REQUIRE } from '../../../node/machine/code.ts';
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
+import { exportedMachine } from '../../../node/machine/programs/exported-machine.ts';
 import { loadProgram } from '../../../node/machine/programs/load.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { refusalCount } from '../../typed/runtime/ambient.ts';
@@ -122,15 +123,14 @@ export function quickLoader(setup: Setup): Loader {
   const { text } = setup.bundle;
   const isTyped = text.endsWith(MACHINE_RUNTIME.seal(''));
   return async () => {
-    const module = { exports: {} as { default?: { default?: unknown } } };
+    const module = { exports: {} };
     const evaluate = async () => run(module, Reflect.get(globalThis, HOST_REQUIRE));
     await (isTyped ? MACHINE_RUNTIME.load(text, evaluate) : evaluate());
-    const exported = module.exports.default;
-    return moduleOf(exported?.default ?? exported, setup.bundle.settings);
+    return moduleOf(exportedMachine(module.exports), setup.bundle.settings);
   };
 }
 
 function moduleOf(factory: unknown, settings: string | undefined): Module {
-  if (typeof factory !== 'function') throw new TypeError('its default export is no function');
+  if (typeof factory !== 'function') throw new TypeError('its module exports no state machine, or several');
   return Object.assign(() => factory(decodeSettings(settings)), factory);
 }

@@ -4,7 +4,7 @@ import type { Worker } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
-import { startThread } from '../../typed/release/start-thread.ts';
+import { startThread } from './start-thread.ts';
 import type { Description, Setup, Trial, Verdict } from './steps.ts';
 
 /** `user` begins the message of BAD_OPTION if fast-check is not installed. */

@@ -198,7 +198,7 @@ export interface MachineDefinition<
   Olds = unknown,
   Schema extends SettingsSchema | null = null,
 > {
-  /** Code with another name never takes over the state. */
+  /** The identity of the machine, whatever its file is called. Code with another name never takes over the state. */
   readonly name: string;
   /** The version of the state's shape, from 1 on; 1 if it is left out. Code may change without it. */
   readonly version?: number;

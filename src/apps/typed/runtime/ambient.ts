@@ -3,13 +3,14 @@
  * of a thread are replaced once, and only where such a machine runs. Outside of `within` they do what they always did.
  */
 import Module from 'node:module';
+import net from 'node:net';
 import timers from 'node:timers';
 import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
 import { guardChance, guardClock, resetLoadingEntry } from '../guards/clock.ts';
 import { disguiseDrafts } from '../guards/drafts.ts';
-import { MAX_FRAMES, placeOf } from '../guards/frames.ts';
+import { isCausedByUser, MAX_FRAMES, placeOf } from '../guards/frames.ts';
 import { guardLocale } from '../guards/locale.ts';
-import { currentScope, LOADING, refuse, replace, withinLoading } from '../guards/scope.ts';
+import { currentScope, forbid, LOADING, refuse, replace, withinLoading } from '../guards/scope.ts';
 import { removePolyfill } from '../guards/temporal.ts';
 import { guardTimeZone } from '../guards/time-zone.ts';
 
@@ -48,6 +49,7 @@ export function guardAmbient(): void {
   guardLocale();
   guardChance();
   guardDeferring();
+  guardListening();
   disguiseDrafts();
   // Deno 2.8 lacks the named export, and could then not even import the client.
   Module.syncBuiltinESMExports();
@@ -63,4 +65,10 @@ function guardDeferring(): void {
   guard(globalThis, 'fetch');
   for (const owner of [timers, timers.promises])
     for (const name of ['setTimeout', 'setInterval', 'setImmediate']) guard(owner, name);
+}
+
+/** A module that starts a server through a library, such as Express, shows nothing of that in its own imports. */
+function guardListening(): void {
+  const remedy = 'start the server in the application, and keep the state machine in a module of its own';
+  forbid(net.Server.prototype, 'server', ['listen'], remedy, isCausedByUser);
 }

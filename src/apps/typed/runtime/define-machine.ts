@@ -12,7 +12,7 @@ import type {
   SettingsSchema,
 } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
-import { traceOrigin } from './origin.ts';
+import { markOrigin } from './origin.ts';
 
 const FIELDS = [
   'name',
@@ -41,7 +41,8 @@ const BOUNDS = {
 const MAX_VERSION = 2 ** 31;
 
 /**
- * Makes a state machine of plain data and functions. Give it to `startNode`, or export it as the default of a module.
+ * Makes a state machine of plain data and functions. Export it from a module of its own, import it in the application, and
+ * give it to `startNode`.
  * @throws BAD_OPTION, with what is wrong in the definition.
  * @example
  * export default defineMachine({
@@ -64,10 +65,7 @@ export function defineMachine<
 ): Machine<State, Commands, Queries, Events, NoInfer<Schema>> {
   const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events, Schema>;
   const machine = Object.assign((settings: unknown) => new TypedMachine(checked, settings), { definition: checked });
-  // The key is spelt out, since by it `bundleCall` knows this function in an application's bundle.
-  return Object.defineProperty(machine, Symbol.for('scriptorium/machine#defineMachine'), {
-    value: traceOrigin(defineMachine),
-  });
+  return markOrigin(machine, defineMachine);
 }
 
 function check(given: unknown): CheckedDefinition {

@@ -45,6 +45,7 @@ const SETTINGS = {
 };
 
 export class TypedMachine implements BuiltInStateMachine {
+  readonly name: string;
   readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
   readonly #definition: ConfiguredDefinition;
   readonly #parts: Parts;
@@ -58,6 +59,7 @@ export class TypedMachine implements BuiltInStateMachine {
     guardAmbient();
     const settings = timeless('the schema of the settings', () => checkSettings(checked, given), SETTINGS);
     const definition = configured(checked, settings);
+    this.name = definition.name;
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);

@@ -1,39 +1,40 @@
-/** Remembers where a state machine was defined, so that its code can be handed to workers, which load modules. */
+/**
+ * Remembers which module has defined a state machine. An application imports its machine and gives the value to `startNode`,
+ * but workers load modules, so the value must lead back to its file. The stack at the call of `defineMachine` names that file.
+ */
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { CallLocation } from '../../../node/machine/code.ts';
+import { DEFINED_MACHINE } from '../../../node/machine/programs/exported-machine.ts';
 
-/** A test runner or a bundle may have its own copy of this file. */
-const ORIGIN = Symbol.for('scriptorium/machine#defineMachine');
-const MAX_FRAMES = 16;
+const MAX_FRAMES = 64;
 
-export interface Frame extends CallLocation {
-  /** The file's `stampOf` when the call was made. */
+export interface Origin {
+  /** The module whose top level has called `defineMachine`, directly or through helpers. Empty if the stack names no file. */
+  readonly path: string;
+  /** The file's `stampOf` at that time. */
   readonly stamp: string;
+  /** The places in that file at which machines have been defined. It grows while the module runs. */
+  readonly calls: ReadonlySet<string>;
 }
 
-/** The call of `define` and those that have led to it, as far as they are in files. */
-export function traceOrigin(define: (given: never) => unknown): readonly Frame[] {
-  const sites = stackBelow(define, (_, all) => all);
-  const frames: Frame[] = [];
-  let printed: string[] | undefined;
-  for (const site of Array.isArray(sites) ? (sites as NodeJS.CallSite[]) : []) {
-    const path = pathOf(site.getFileName());
-    if (path === null) break;
-    // tsx and test runners run other text than the file has, and correct the places only in a printed stack.
-    printed ??= String(stackBelow(define, Error.prepareStackTrace))
-      .split(/\n\s+at /)
-      .slice(1);
-    const [, file, ...place] = /(?:^|[( ])((?:file:)?\/.*):(\d+):(\d+)\)?$/.exec(printed[frames.length] ?? '') ?? [];
-    const [line, column] = pathOf(file) === path ? place : [site.getLineNumber(), site.getColumnNumber()];
-    frames.push({ path, line: Number(line), column: Number(column), stamp: stampOf(path) });
-  }
-  return frames;
+/** The newest of each path. A test runner may run a module several times, and the places then repeat. */
+const origins = new Map<string, Origin & { readonly calls: Set<string> }>();
+
+/** Notes on `machine` from where `define` has been called. */
+export function markOrigin<Machine extends object>(machine: Machine, define: (given: never) => unknown): Machine {
+  const site = siteOfModule(stackBelow(define));
+  const path = pathOf(site) ?? '';
+  const stamp = stampOf(path);
+  let origin = origins.get(path);
+  if (origin?.stamp !== stamp) origin = { path, stamp, calls: new Set() };
+  origins.set(path, origin);
+  origin.calls.add(`${site?.getLineNumber()}:${site?.getColumnNumber()}`);
+  return Object.defineProperty(machine, DEFINED_MACHINE, { value: origin });
 }
 
 /** Undefined unless `defineMachine` has made it. */
-export const originOf = (factory: object): readonly Frame[] | undefined => Reflect.get(factory, ORIGIN);
+export const originOf = (machine: object): Origin | undefined => Reflect.get(machine, DEFINED_MACHINE);
 
 /** Changes when the file is written. Empty if it cannot be read. */
 export function stampOf(path: string): string {
@@ -45,18 +46,31 @@ export function stampOf(path: string): string {
   }
 }
 
-function pathOf(file: string | null | undefined): string | null {
+/**
+ * From the inside out, the stack has helpers, the top level of the module, and then whatever has loaded that: Node.js, or a test
+ * runner in `node_modules`. So the module is the outermost of the user's files before the first frame of Node.js.
+ */
+function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
+  const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));
+  const inFiles = stack.slice(0, end < 0 ? undefined : end).filter((site) => pathOf(site) !== null);
+  const ofUser = inFiles.findLast((site) => !pathOf(site)?.includes('/node_modules/'));
+  // A machine may also come from an installed package. The top level of a module has no function name.
+  return ofUser ?? inFiles.find((site) => !site.getFunctionName());
+}
+
+function pathOf(site: NodeJS.CallSite | undefined): string | null {
+  const file = site?.getFileName();
   if (file?.startsWith('file:///')) return fileURLToPath(file);
   return file && isAbsolute(file) ? file : null;
 }
 
-function stackBelow(callee: (given: never) => unknown, prepare: typeof Error.prepareStackTrace): unknown {
+function stackBelow(callee: (given: never) => unknown): readonly NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error;
   try {
-    Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: MAX_FRAMES });
+    Object.assign(Error, { prepareStackTrace: (_: Error, sites: unknown) => sites, stackTraceLimit: MAX_FRAMES });
     const holder: { stack?: unknown } = {};
     Error.captureStackTrace(holder, callee);
-    return holder.stack;
+    return Array.isArray(holder.stack) ? holder.stack : [];
   } finally {
     Object.assign(Error, { prepareStackTrace, stackTraceLimit });
   }

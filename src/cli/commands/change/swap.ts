@@ -51,7 +51,7 @@ export const swap = defineCommand({
     if (isDry) return await dryRun(contacts, machine, path, asJson, settings);
     const { id, machine: name } = await swapMachine(contacts, machine, replay, settings);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
-    else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);
+    else print(`${name} runs the code of ${machine} now; a snapshot of its state at entry ${id.index} is stored`);
     return EXIT.done;
   },
 });

@@ -23,6 +23,7 @@ const KEPT_BUNDLES = 8;
 
 export interface CodeSource {
   readonly module: URL;
+  /** What the log calls the code in place of the name of `module`. */
   readonly name?: string;
   readonly version?: number;
   /** The module, if it is bundled already. */

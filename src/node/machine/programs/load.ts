@@ -4,6 +4,7 @@ import { createRequire, isBuiltin, SourceMap } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type Bundle, HOST_REQUIRE, isOwnPackage, NOWHERE, type Program, runtimeOf } from '../code.ts';
+import { exportedMachine } from './exported-machine.ts';
 import { findPackage } from './native-packages.ts';
 
 const ownRequire = createRequire(import.meta.url);
@@ -12,7 +13,7 @@ const locators = new Map<string, (line: number, column: number) => string | null
 let loads = 0;
 
 /**
- * Returns the default export of a new instance of a bundle. It replaces globals, so call it in a thread of its own.
+ * Returns the state machine that is exported by a new instance of a bundle. It replaces globals, so call it in a thread of its own.
  * `home`: URL of the module, from where native packages are looked for.
  * @example const home = new URL('./machine.js', import.meta.url); await loadProgram(await bundleModule(home), home.href);
  * @throws What the module's top level throws.
@@ -28,9 +29,7 @@ export async function loadProgram(program: Program, home: string): Promise<unkno
   const source = Buffer.from(`${program.text}\n// ${++loads}\n//# sourceURL=${name}`).toString('base64');
   const load = () => import(`data:text/javascript;base64,${source}`);
   const runtime = await runtimeOf(program);
-  const { default: exported } = await (runtime?.load(program.text, load) ?? load());
-  // CommonJS that was compiled from a module has its default export one level down.
-  return typeof exported === 'function' ? exported : exported?.default;
+  return exportedMachine(await (runtime?.load(program.text, load) ?? load()));
 }
 
 /** Adds the remedy to the error of a bundle that has looked for a file beside its module. */

@@ -31,13 +31,18 @@ export const signatureOf = ({ meta }: StoredBundle): string => Buffer.from(meta.
 /** Null unless the bytes are a bundle with this hash. Says nothing about who made it. */
 export function decodeBundle({ bytes }: StoredBundle, hash: string): Bundle | null {
   try {
-    const { text, map, packages, settings } = JSON.parse(Buffer.from(bytes).toString());
-    const texts = [text, map, ...packages.flatMap((one: NativePackage) => [one.name, one.version, one.directory])];
-    if (!texts.every((one) => typeof one === 'string')) return null;
-    if (settings !== undefined && !isEncodedSettings(settings)) return null;
-    const bundle = withSettings({ text, map, packages }, settings);
-    return bundle.hash === hash ? bundle : null;
+    return checkedBundleOf(JSON.parse(Buffer.from(bytes).toString()), hash);
   } catch {
     return null;
   }
+}
+
+/** Null unless the fields, which may come from anywhere, are those of a bundle with this hash. */
+export function checkedBundleOf({ text, map, packages, settings }: Omit<Bundle, 'hash'>, hash: string): Bundle | null {
+  if (!Array.isArray(packages)) return null;
+  const texts = [text, map, ...packages.flatMap((one?: NativePackage) => [one?.name, one?.version, one?.directory])];
+  if (!texts.every((one) => typeof one === 'string')) return null;
+  if (settings !== undefined && !isEncodedSettings(settings)) return null;
+  const bundle = withSettings({ text, map, packages }, settings);
+  return bundle.hash === hash ? bundle : null;
 }

@@ -130,7 +130,7 @@ export class Deploys {
     if (logged === null || versionOf(logged) !== null) return null;
     const { library } = this.#thread;
     const { own } = library;
-    if (isSameCode(own, logged)) return logged.overrides !== undefined && own.file === logged.file ? own : null;
+    if (isSameCode(own, logged)) return logged.overrides === undefined ? null : own;
     const isOverridden = logged.overrides?.some((one) => library.isOwnSource(one)) === true;
     return isOverridden && !library.isOwnSource(logged) ? null : own;
   }
@@ -261,7 +261,7 @@ export class Deploys {
     };
     await this.#orderAfter(check, { from, to });
     if (isSameCode(host.code, to)) return;
-    const message = `another order came first; the state machine is ${host.code.file} now`;
+    const message = `another order came first; the code is ${host.code.file} now`;
     throw new ScriptoriumError('CHANGE_REFUSED', message);
   }
 

@@ -1,5 +1,4 @@
 /** Puts together what `status` shows of a worker. Changes nothing. */
-import { basename } from 'node:path';
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
@@ -103,7 +102,7 @@ function describeMachine(
 ): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'machineSettings' | 'engine'> {
   const code = host?.code.hash ?? '';
   if (isEngine(machine)) return { machine: machine.name, code, startedCode: code, engine: machine.status() };
-  const name = host?.machineName ?? machine.name ?? basename(machine.module.pathname);
+  const name = host?.machineName ?? machine.name ?? '';
   const machineSettings = host?.asThread().settings ?? {};
   const hasSettings = Object.keys(machineSettings).length > 0;
   return { machine: name, code, startedCode: machine.library?.own.hash ?? '', ...(hasSettings && { machineSettings }) };

@@ -41,7 +41,7 @@ export const describe = ({ machineName, loggedCode }: MachineHost, base: Snapsho
   id: base.id,
   timestampMillis: base.timestampMillis,
   configuration: base.configuration,
-  machine: loggedCode?.file ?? machineName,
+  machine: machineName,
   code: loggedCode,
 });
 

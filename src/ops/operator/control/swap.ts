@@ -104,7 +104,7 @@ async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis
     }
     await pause(heartbeatMillis); // scribes hear of the last commit with the next heartbeat
   }
-  const message = `the state machine is ${code.file} now, but no snapshot of its state was stored: ${reason}; run \`snapshot take\``;
+  const message = `the code is ${code.file} now, but no snapshot of its state was stored: ${reason}; run \`snapshot take\``;
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
 }
 

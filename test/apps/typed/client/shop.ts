@@ -1,7 +1,7 @@
 /** The machine of the client's tests. */
+
+import { defineMachine, Refusal } from 'scriptorium/machine';
 import { z } from 'zod';
-import { Refusal } from '../../../../src/apps/typed/format/refusal.ts';
-import { defineMachine } from '../../../../src/apps/typed/runtime/define-machine.ts';
 
 export const shop = (label: string) =>
   defineMachine({

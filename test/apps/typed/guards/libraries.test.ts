@@ -37,7 +37,7 @@ const ROWS: readonly Row[] = [
     'state.cart.items.shift.cents = 1',
     'state.cart = { a: { b: { c: { d: { e() {} } } } } }',
     'performance.timeOrigin',
-    "process.getBuiltinModule('crypto').createECDH('secp256k1').generateKeys()",
+    "createECDH('secp256k1').generateKeys()",
     "performance.mark('a')",
     "new Event('a').timeStamp",
     "z.any().refine(() => { throw new Error('cannot tell'); })",
@@ -73,7 +73,8 @@ const CAUSE = /would differ between workers|cannot |keep such names in a Map/i;
 
 const LIBRARIES = `import '${new URL('libraries.js', import.meta.url)}';
   const atLoading = DateTime.now().toISO(), since = () => DateTime.fromISO('1970-01-01').toMillis();`;
-const HEAD = `import { inspect } from 'node:util';
+const HEAD = `import { createECDH } from 'node:crypto';
+  import { inspect } from 'node:util';
   import { deserialize, serialize } from 'node:v8';
   import { defineMachine } from 'scriptorium/machine';
   ${LIBRARIES}

@@ -1,6 +1,7 @@
 /** Ordinary code that versions of Node.js run differently: `10 ** -5` is another number, and `JSON.parse` has other words. */
+
+import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';
-import { defineMachine } from '../../../../src/apps/typed/runtime/define-machine.ts';
 
 export default defineMachine({
   name: 'coins',

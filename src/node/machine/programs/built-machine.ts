@@ -1,0 +1,73 @@
+/**
+ * The form of a state machine that was built beforehand.
+ *
+ * An application that is itself bundled, or shipped without sources, has no module from which a worker could bundle its machine.
+ * `scriptorium build` therefore writes the finished bundle as a module that exports nothing but plain data. The code is one
+ * string in it, so no bundler or minifier changes it, and its hash stays that of the source. docs/internals/built-machine.md has
+ * the format.
+ */
+import { open, readFile } from 'node:fs/promises';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Bundle } from '../code.ts';
+import { checkedBundleOf } from './stored-bundle.ts';
+
+const FORMAT = 1;
+const FIRST_LINE = '// A state machine, made by `scriptorium build`. Do not edit or format this file.\n';
+const EXPORT = 'export default ';
+
+/**
+ * A state machine that `scriptorium build` or `buildMachine` has made. Give it to `startNode` in place of the machine itself.
+ * `Of` is the type of that machine, from which `node.commands` gets its types.
+ */
+export interface BuiltMachine<Of = unknown> extends Omit<Bundle, 'settings'> {
+  /** The version of this format. */
+  readonly builtMachine: number;
+  /** The name of the source file, for messages. */
+  readonly file: string;
+  /** Only for the compiler. */
+  readonly types?: Of;
+}
+
+export const isBuiltMachine = (value: unknown): value is BuiltMachine =>
+  typeof value === 'object' && value !== null && 'builtMachine' in value;
+
+/** The text of the module that holds `bundle`, which was made of a source file of the name `file`. */
+export function printBuiltModule({ hash, text, map, packages }: Bundle, file: string): string {
+  const built: BuiltMachine = { builtMachine: FORMAT, file, hash, packages, text, map };
+  return `${FIRST_LINE}${EXPORT}${JSON.stringify(built)};\n`;
+}
+
+/** Throws BAD_OPTION if it has another format, or was changed. `what` names it in the message. */
+export function bundleOfBuilt(built: BuiltMachine, what = 'the built state machine'): Bundle {
+  if (built.builtMachine !== FORMAT)
+    refuse(`${what} has the format ${built.builtMachine}, and this version of scriptorium reads the format ${FORMAT}`);
+  const bundle = typeof built.file === 'string' ? checkedBundleOf(built, built.hash) : null;
+  return bundle ?? refuse(`${what} was changed after it was built`);
+}
+
+/** Whether the file begins as `printBuiltModule` does. */
+export async function isBuiltModule(path: string): Promise<boolean> {
+  const file = await open(path);
+  try {
+    const { buffer } = await file.read(Buffer.alloc(FIRST_LINE.length));
+    return buffer.toString() === FIRST_LINE;
+  } finally {
+    await file.close();
+  }
+}
+
+/** Reads a file for which `isBuiltModule` holds, without running it. Rejects like `bundleOfBuilt`. */
+export async function readBuiltModule(path: string): Promise<Bundle> {
+  const text = await readFile(path, 'utf8');
+  let built: BuiltMachine;
+  try {
+    built = Object(JSON.parse(text.slice(FIRST_LINE.length + EXPORT.length, text.lastIndexOf(';'))));
+  } catch {
+    refuse(`${path} was changed after it was built`);
+  }
+  return bundleOfBuilt(built, path);
+}
+
+function refuse(problem: string): never {
+  throw new ScriptoriumError('BAD_OPTION', `${problem}; make it again with \`scriptorium build\``);
+}

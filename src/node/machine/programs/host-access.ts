@@ -1,0 +1,86 @@
+/**
+ * Keeps the host out of a typed state machine: its environment, its process, its files and its network.
+ *
+ * All workers must compute the same answers, also in a replay months later. A machine that takes a price from `process.env`
+ * works until the variable differs somewhere, and then halts the cluster. The guards that run with a machine could refuse such a
+ * read only when a command makes it. So this check is made when the module is bundled. It sees every line before the first
+ * command, and code that is in a log already is replayed as it always was.
+ *
+ * The user's own files are refused. Libraries often look at the environment for a switch such as `NODE_ENV`, so they are let
+ * through, and find it empty on every host. This catches mistakes; it is no sandbox.
+ */
+import { isBuiltin, SourceMap } from 'node:module';
+import { resolve } from 'node:path';
+import { ScriptoriumError } from '../../../base/errors.ts';
+
+const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
+const GLOBAL_OBJECTS = ['globalThis', 'global'];
+/** What `process` has that brings nothing into the machine. */
+const HARMLESS_OF_PROCESS = ['stdout', 'stderr', 'emitWarning', 'exit'];
+/** The modules of Node.js that only compute, and those whose clock, chance and timers are guarded when the machine runs. */
+const HARMLESS_MODULES =
+  /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;
+
+/** Each way to name one of `HOST_GLOBALS`, and the identifier that stands for it while a bundle is checked. */
+const MARKS = HOST_GLOBALS.flatMap((name) =>
+  [name, ...GLOBAL_OBJECTS.map((owner) => `${owner}.${name}`)].map((written, way) => ({
+    name,
+    written,
+    mark: `__host${way}_${name}`,
+  })),
+);
+const MARKED_USE = /(typeof )?\b__host\d_(\w+)(?:\??\.(\w+))?/g;
+
+/**
+ * For the option `define` of esbuild, which knows scopes: it marks the uses of the globals, and no variable of the same name.
+ * `checkHostAccess` looks for the marks.
+ */
+export const MARK_HOST_GLOBALS = Object.fromEntries(MARKS.map(({ written, mark }) => [written, mark]));
+
+/** For the option `define`: takes the marks away again, and gives libraries their empty environment. */
+export const UNMARK_HOST_GLOBALS = Object.fromEntries([
+  ...MARKS.map(({ written, mark }) => [mark, written]),
+  ...MARKS.filter(({ name }) => name === 'process').map(({ mark }) => [`${mark}.env`, '{}']),
+]);
+
+/** One `import` or `require` in a file of the bundle. */
+export interface Import {
+  readonly specifier: string;
+  /** The absolute path of the file that has it. */
+  readonly importer: string;
+}
+
+/**
+ * Throws BAD_OPTION, with the place, if one of the user's own files uses the host.
+ * @param marked - A bundle that was printed with `MARK_HOST_GLOBALS`, and its source map, whose paths start at `directory`.
+ */
+export function checkHostAccess(
+  marked: { readonly code: string; readonly map: string },
+  imports: readonly Import[],
+  directory: string,
+): void {
+  // A machine may itself be installed as a package, so only what is in `node_modules` as seen from the module is a library.
+  const isLibrary = (path: string): boolean => path.replace(`${directory}/`, '/').includes('/node_modules/');
+  for (const { specifier, importer } of imports)
+    if (isBuiltin(specifier) && !HARMLESS_MODULES.test(specifier) && !isLibrary(importer)) refuse(specifier, importer);
+
+  let map: SourceMap | undefined;
+  for (const [lineIndex, line] of marked.code.split('\n').entries())
+    for (const { 1: isTypeOf, 2: name = '', 3: property, index } of line.matchAll(MARKED_USE)) {
+      if (isTypeOf !== undefined && property === undefined) continue;
+      if (name === 'process' && HARMLESS_OF_PROCESS.includes(property ?? '')) continue;
+      map ??= new SourceMap(JSON.parse(marked.map));
+      const source = map.findEntry(lineIndex, index + (isTypeOf?.length ?? 0));
+      if (!('originalSource' in source)) continue;
+      const path = resolve(directory, decodeURIComponent(source.originalSource));
+      if (isLibrary(path)) continue;
+      refuse(property === undefined ? name : `${name}.${property}`, `${path}:${source.originalLine + 1}`);
+    }
+}
+
+function refuse(what: string, place: string): never {
+  const problem = `the state machine uses ${what} (${place}), which can differ between workers and between restarts`;
+  const remedy =
+    'give it such values as settings or in a command, and keep code that only the application needs out of the files that it imports';
+  throw new ScriptoriumError('BAD_OPTION', `${problem}; ${remedy}`);
+}
