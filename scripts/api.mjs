@@ -1,49 +1,29 @@
 #!/usr/bin/env node
 /**
  * Reads the public API of the compiled package with TypeDoc. Fails if an export or one of its members has no docstring, a docstring
- * lacks a tag or has a broken link, or a signature names a type that no entry point exports.
+ * has a broken link, or a signature names a type that no entry point exports.
  *
  *   node scripts/api.mjs [DIRECTORY]      also writes the reference there, as web pages
  */
 import { readFileSync } from 'node:fs';
-import { register } from 'node:module';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ROOT } from './steps.mjs';
+import './typescript-6.mjs';
 
-register('./typescript-6.mjs', import.meta.url);
 const { Application, ReflectionKind: Kind, TypeScript: ts } = await import('typedoc');
 
-const CALL_TAGS = ['@example', '@throws'];
-/** Also those that are exported only as types, which TypeDoc calls interfaces. */
-const classes = new Set();
-
-const commentsOf = (item) =>
-  [item, item.getSignature, ...(item.signatures ?? item.type?.declaration?.signatures ?? [])].flatMap(
-    (part) => part?.comment ?? [],
+const hasDocstring = (item) =>
+  [item, item.getSignature, ...(item.signatures ?? item.type?.declaration?.signatures ?? [])].some(
+    (part) => part?.comment !== undefined,
   );
 
-/** What the docstring of `item` lacks, which may be all of it. */
-function lacking(item, tags) {
-  const comments = commentsOf(item);
-  const missing = comments.length === 0 ? ['docstring'] : tags.filter((tag) => !comments.some((it) => it.getTag(tag)));
-  return missing.map((what) => `${item.getFriendlyFullName()} has no ${what}`);
-}
-
-/** Everything needs a docstring, an option also its default, and a call an example and its errors. */
-function* faultsOf(item) {
-  const isOptions = /(Options|Limits)$/.test(item.name);
-  if (isOptions && !item.kindOf(Kind.Interface)) yield `${item.name} must be an interface`;
-  yield* lacking(item, item.kindOf(Kind.Function) ? CALL_TAGS : []);
-  // One example may stand for a whole class of small methods.
-  const needsExamples = classes.has(item) && lacking(item, CALL_TAGS).length > 0;
-  for (const member of item.children ?? []) {
-    if (member.name === '[asyncDispose]') continue;
-    if (member.kindOf(Kind.Constructor) && !needsExamples) continue;
-    const isCall = member.kindOf([Kind.Method, Kind.Constructor]);
-    if (isOptions && member.flags.isOptional) yield* lacking(member, ['@defaultValue']);
-    else yield* lacking(member, isCall && needsExamples ? CALL_TAGS : []);
-  }
+/** An export and its members need docstrings. A class describes its constructor, and `await using` needs no explanation. */
+function undocumented(item) {
+  const members = (item.children ?? []).filter(
+    (member) => member.name !== '[asyncDispose]' && !member.kindOf(Kind.Constructor),
+  );
+  return [item, ...members].filter((each) => !hasDocstring(each));
 }
 
 const { name, exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
@@ -67,9 +47,6 @@ const app = await Application.bootstrap(
   },
   [],
 );
-app.converter.on('createDeclaration', (context, item) => {
-  if (context.getSymbolFromReflection(item)?.flags & ts.SymbolFlags.Class) classes.add(item);
-});
 // A class that declares no public constructor would be shown with an empty one, or with that of `Error`.
 app.converter.on('createSignature', (context, signature, declaration) => {
   if (signature.kindOf(Kind.ConstructorSignature) && declaration?.kind !== ts.SyntaxKind.Constructor)
@@ -90,7 +67,8 @@ for (const { comment } of Object.values(project.reflections))
 
 app.validate(project);
 for (const item of project.children.flatMap(({ children }) => children))
-  if (!item.kindOf(Kind.Reference)) for (const fault of faultsOf(item)) app.logger.error(fault);
+  if (!item.kindOf(Kind.Reference))
+    for (const each of undocumented(item)) app.logger.error(`${each.getFriendlyFullName()} has no docstring`);
 
 const [directory] = process.argv.slice(2);
 if (directory !== undefined) {

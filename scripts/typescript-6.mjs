@@ -1,6 +1,20 @@
 /**
- * A module hook that gives TypeDoc the compiler that it needs: TypeScript 7, which builds the project, lacks the API that it calls.
- * npm cannot install a peer in a second version, so package.json has version 6 under an alias, and overrides TypeDoc's range.
+ * Makes the name `typescript` stand for TypeScript 6 in this process. TypeDoc and dependency-cruiser call the compiler's
+ * JavaScript API, which TypeScript 7, the compiler of this project, does not have. npm cannot install a peer in a second
+ * version, so package.json installs version 6 under an alias. Import this file before either tool is loaded.
  */
+import { createRequire, register } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
+
+/** The module hook. Node.js loads this file a second time, in the thread that runs hooks, to get it. */
 export const resolve = (specifier, context, next) =>
   next(specifier === 'typescript' ? 'typescript-6' : specifier, context);
+
+if (isMainThread) {
+  register(import.meta.url);
+  // dependency-cruiser first reads the compiler's version with `require`, which does not pass through module hooks.
+  const require = createRequire(import.meta.url);
+  const manifest = require.resolve('typescript-6/package.json');
+  require(manifest);
+  require.cache[require.resolve('typescript/package.json')] = require.cache[manifest];
+}

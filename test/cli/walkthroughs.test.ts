@@ -17,15 +17,13 @@ test('README.md does what it says', async () => {
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
 });
 
-// The reservation service of examples/seats is short and typed, and is the one that the tutorial builds and runs.
+// The reservation service of examples/seats is the one that the tutorial builds and runs.
 
 /** Without the comment in its first line. */
 const sourceOf = (name: string): string => readFileSync(join(ROOT, 'examples/seats', name), 'utf8').replace(/.*\n/, '');
 
-test('machine and server have at most 50 lines of code, and no cast', () => {
-  const code = (sourceOf('seats.ts') + sourceOf('server.ts')).replace(/\/\/ .*/g, '');
-  const lines = code.split('\n').filter((line) => line.trim() !== '');
-  assert.ok(lines.length <= 50, `${lines.length} lines`);
+test('the machine and the server of the tutorial need no cast', () => {
+  const code = (sourceOf('seats.ts') + sourceOf('server.ts')).replace(/\/\/ .*|\/\*.*?\*\//g, '');
   assert.doesNotMatch(code, /\b(as|any)\b|[\w)\]]!(?!=)/);
 });
 

@@ -1,6 +1,10 @@
-/** The pages lead where they say: links and anchors resolve, named paths exist, and the index reaches every page. */
+/**
+ * The pages lead where they say: named paths and tests exist, and the index reaches every page.
+ * `npm run lint` checks links and their anchors, with remark-validate-links.
+ */
 
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, test } from 'node:test';
@@ -8,7 +12,6 @@ import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 import { EVERY_MUTANT } from '../sim/mutants/every-mutant.ts';
 import { namesIn } from './faults.ts';
-import { LAYERS } from './rules.ts';
 
 const INDEX = 'docs/README.md';
 const DOCS = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' }).map((name) => join('docs', name));
@@ -17,30 +20,22 @@ const PAGES = [...readdirSync(ROOT), ...DOCS].filter((path) => path.endsWith('.m
 const exists = (path: string): boolean => existsSync(join(ROOT, path));
 const proseOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8').replaceAll(/^ *```.*?^ *```/gms, '');
 
-/** The anchors that GitHub gives to the headings of a page. */
-const anchorsOf = (page: string): string[] =>
-  [...proseOf(page).matchAll(/^#+ (.*)/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+/** The files that a page links to, with paths from the root of the checkout. */
+const linkedFrom = (page: string): string[] =>
+  [...proseOf(page).matchAll(/\]\(([^)#\s]+)/g)].map(([, target = '']) => join(dirname(page), target));
 
-/** The relative links of a page, with paths from the root of the checkout. */
-const linksOf = (page: string): { path: string; anchor: string | undefined }[] =>
-  [...proseOf(page).matchAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)/g)].map(([, target, anchor]) => ({
-    path: target ? join(dirname(page), target) : page,
-    anchor,
-  }));
-
-test('every relative link and its anchor resolves', () => {
-  assert.ok(PAGES.flatMap(linksOf).length > 100, 'the search finds too few links');
-  const broken = PAGES.flatMap((page) =>
-    linksOf(page)
-      .filter(({ path, anchor }) => !exists(path) || (anchor !== undefined && !anchorsOf(path).includes(anchor)))
-      .map(({ path, anchor }) => `${page}: ${path}#${anchor ?? ''}`),
-  );
-  assert.deepEqual(broken, []);
+test('the check of links fails for a missing file and for a missing heading', () => {
+  const tree = writeTree({
+    'one.md': '[good](two.md#there) [no file](three.md) [no heading](two.md#gone)\n',
+    'two.md': '# There\n',
+  });
+  const remark = [join(ROOT, 'node_modules/.bin/remark'), '.', '--frail', '--rc-path', join(ROOT, 'package.json')];
+  const { status, stderr } = spawnSync(process.execPath, remark, { cwd: tree, encoding: 'utf8' });
+  assert.equal(status, 1, stderr);
+  assert.deepEqual(stderr.match(/Cannot find [^`]*`[^`]*`/g), [
+    'Cannot find file `three.md`',
+    'Cannot find heading for `#gone`',
+  ]);
 });
 
 test('every path of the checkout in backticks exists, except in the changelog', () => {
@@ -54,18 +49,10 @@ test('every path of the checkout in backticks exists, except in the changelog', 
 
 test('the index reaches every page', () => {
   const reached = new Set([INDEX]);
-  for (const page of reached) for (const { path } of linksOf(page)) if (PAGES.includes(path)) reached.add(path);
+  for (const page of reached) for (const path of linkedFrom(page)) if (PAGES.includes(path)) reached.add(path);
   assert.deepEqual(
     DOCS.filter((path) => path.endsWith('.md') && !reached.has(path)),
     [],
-  );
-});
-
-test('the code map lists the layers in their order', () => {
-  const rows = proseOf('docs/internals/code-map.md').matchAll(/^\| `src\/(\w+)`/gm);
-  assert.deepEqual(
-    [...rows].map(([, folder]) => folder),
-    LAYERS,
   );
 });
 

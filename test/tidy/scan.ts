@@ -1,5 +1,5 @@
 /**
- * The little of TypeScript's lexis the checker needs: where comments and strings are, and which modules a file imports.
+ * Finds the comments and strings of a TypeScript file, so that a check of its code can ignore them.
  * Template substitutions stay code; regular expressions are told from division by what stands before them.
  */
 
@@ -80,15 +80,4 @@ export function blankCommentsAndStrings(text: string): string {
     }
   }
   return out;
-}
-
-/** Modules named in `import … from`, `export … from`, `import '…'` and `import('…')`; comments do not count. */
-export function importedModules(text: string): string[] {
-  const modules = new Set<string>();
-  for (const match of blankCommentsAndStrings(text).matchAll(/(?<!\.)\b(?:from|(?:import|require)\s*\(?)/g)) {
-    // The blanked text has spaces where a string stood, so the quote is looked up in the text itself.
-    const quoted = /^\s*(['"])([^'"\n]+)\1/.exec(text.slice(match.index + match[0].trimEnd().length));
-    if (quoted !== null) modules.add(quoted[2]!);
-  }
-  return [...modules];
 }

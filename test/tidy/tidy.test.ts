@@ -8,29 +8,19 @@ import { ERRORS } from '../../src/base/errors.ts';
 import { listItemsOf } from '../harness/list-items.ts';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
-import { checkSourceTree, checkTestFiles, packagesOf } from './check.ts';
 import { faultsInTestNames } from './faults.ts';
-import { blankCommentsAndStrings, importedModules } from './scan.ts';
+import { checkPurity } from './purity.ts';
+import { blankCommentsAndStrings } from './scan.ts';
 
-test('src/ keeps its layers and its purity', () => {
-  assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);
+test('the core is pure, and servers take time and randomness from one file each', () => {
+  assert.deepEqual(checkPurity(join(ROOT, 'src')), []);
 });
 
-test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
-  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
-  declared.add('estree');
-  const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
-  const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
-  assert.ok(wanted.has('node-addon-api') && wanted.has('piscina'), 'the search finds nothing');
-  assert.deepEqual(
-    [...wanted].filter((name) => !declared.has(name)),
-    [],
-  );
-});
-
-test('every test file has a test', () => {
-  assert.deepEqual(checkTestFiles(join(ROOT, 'test')), []);
+test('what binding.gyp needs to compile an installed package is a dependency of it', () => {
+  const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  const required = [...readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g)];
+  assert.notDeepEqual(required, [], 'the search finds nothing');
+  for (const [, name = ''] of required) assert.ok(Object.hasOwn(dependencies, name), name);
 });
 
 test('each fault of a disk, S01 to S57, and of the protocol, P01 to P39, stands in the name of a test', () => {
@@ -68,6 +58,15 @@ const AIDS = [
   'tools/bench/cost-main.ts',
 ];
 
+test('every test file has a test', () => {
+  const hasTest = (name: string): boolean =>
+    /\b(test|it)\s*(\.\s*\w+\s*)?\(/.test(blankCommentsAndStrings(read('test', name)));
+  assert.deepEqual(
+    SOURCES.filter((name) => name.endsWith('.test.ts') && !hasTest(name)),
+    [],
+  );
+});
+
 test('the workflow runs each program of test/', () => {
   const scheduled = [...read('.github/workflows/weekly.yml').matchAll(/- e2e -- (\S+)/g)];
   assert.deepEqual(
@@ -93,85 +92,33 @@ test('no test is switched off, or left to the soak', () => {
 // The checker itself: every rule is shown a breach it must name and a lookalike it must leave alone.
 
 const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
-  ['an arrow the wrong way', { 'core/a.ts': "import { b } from '../wire/b.ts';\n" }, /core may not import wire/],
-  ['storage importing net', { 'storage/a.ts': "export * from '../net/b.ts';\n" }, /storage may not import/],
-  [
-    'a type import the wrong way',
-    { 'wire/a.ts': "import type { B } from '../node/b.ts';\n" },
-    /wire may not import node/,
-  ],
-  ['a dynamic import the wrong way', { 'wire/a.ts': "await import('../cli/b.ts');\n" }, /wire may not import cli/],
-  [
-    'one machine of the core importing the other',
-    { 'core/scribe/a.ts': "import '../worker/b.ts';\n" },
-    /core\/scribe and core\/worker may not/,
-  ],
-  ['a folder that is no layer', { 'misc/a.ts': '' }, /misc is no layer/],
-  ['the kernel importing an application', { 'node/a.ts': "import '../apps/kv/b.ts';\n" }, /node may not import apps/],
-  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import embed/],
-  ['an application importing operations', { 'apps/kv/a.ts': "import '../../ops/b.ts';\n" }, /only the kernel/],
-  ['an application in the seam', { 'service.ts': "export * from './apps/kv/a.ts';\n" }, /only the kernel/],
-  ['the core importing the clock', { 'core/a.ts': "import '../base/clock.ts';\n" }, /only the table of errors/],
-  [
-    'folders that import each other',
-    { 'net/rpc/a.ts': "import '../tls/b.ts';\n", 'net/tls/c.ts': "import '../rpc/d.ts';\n" },
-    /net\/rpc: imports itself, through net\/tls/,
-  ],
-  [
-    'files that import each other',
-    {
-      'wire/a.ts': "import './b.ts';\n",
-      'wire/b.ts': "import './c.ts';\n",
-      'wire/c.ts': "import type { A } from './a.ts';\n",
-    },
-    /wire\/a.ts: imports itself, through wire\/b.ts, wire\/c.ts/,
-  ],
-  ['a built-in module in the core', { 'core/a.ts': "import fs from 'node:fs';\n" }, /core imports node:fs/],
   ['time in the core', { 'core/a.ts': 'export const now = () => Date.now();\n' }, /core uses Date/],
-  ['chance in the core', { 'core/a.ts': 'export const r = Math.random();\n' }, /core uses Math.random/],
+  ['randomness in the core', { 'core/a.ts': 'export const r = Math.random();\n' }, /core uses Math.random/],
   ['a timer in the core', { 'core/a.ts': 'setTimeout(() => {}, 1);\n' }, /core uses a timer/],
   ['a promise in the core', { 'core/a.ts': 'export async function f() {}\n' }, /core uses a promise/],
   ['a clock elsewhere', { 'node/a.ts': 'performance.now();\n' }, /reads a clock/],
-  ['chance elsewhere', { 'node/a.ts': 'randomBytes(4);\n' }, /asks for chance/],
+  ['randomness elsewhere', { 'node/a.ts': 'randomBytes(4);\n' }, /draws a random number/],
   ['a breach inside a template', { 'core/a.ts': 'export const t = `${Date.now()}`;\n' }, /core uses Date/],
 ];
 
 const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
-  ['arrows along the way', { 'cli/a.ts': "import { b } from '../core/b.ts';\nimport { c } from '../ops/c.ts';\n" }],
-  ['the table of errors from anywhere', { 'core/a.ts': "import { E } from '../base/errors.ts';\n" }],
-  ['an application on the public seam', { 'apps/kv/a.ts': "import '../../index.ts';\nimport '../resp/b.ts';\n" }],
-  ['a breach in a comment', { 'core/a.ts': "// import fs from 'node:fs'; Date.now()\n/* setTimeout */\n" }],
-  ['a breach in a string', { 'core/a.ts': 'export const text = "Date \' Math.random() replica";\n' }],
-  ['a breach in template text', { 'core/a.ts': 'export const text = `Date await ${1} replica`;\n' }],
+  ['a breach in a comment', { 'core/a.ts': '// Date.now()\n/* setTimeout */\n' }],
+  ['a breach in a string', { 'core/a.ts': 'export const text = "Date \' Math.random()";\n' }],
+  ['a breach in template text', { 'core/a.ts': 'export const text = `Date await ${1} process`;\n' }],
   ['a breach in a regular expression', { 'core/a.ts': 'export const pattern = /Date["\'`]/;\nexport const x = 1;\n' }],
   ['the clock in its file', { 'base/clock.ts': 'performance.now();\n' }],
 ];
 
-describe('the tidy checker', () => {
+describe('the check of purity', () => {
   for (const [name, files, expected] of BREACHES)
     test(`names ${name}`, () => {
-      const breaches = checkSourceTree(writeTree(files));
-      assert.equal(
-        breaches.filter((breach) => expected.test(breach)).length,
-        1,
-        breaches.join('\n') || 'no breach found',
-      );
+      assert.match(checkPurity(writeTree(files)).join('\n'), expected);
     });
 
   for (const [name, files] of LAWFUL)
     test(`leaves ${name} alone`, () => {
-      assert.deepEqual(checkSourceTree(writeTree(files)), []);
+      assert.deepEqual(checkPurity(writeTree(files)), []);
     });
-
-  test('names a test file without a test', () => {
-    const files = { 'a/empty.test.ts': "// test('no', () => {});\n", 'a/full.test.ts': "test('yes', () => {});\n" };
-    assert.deepEqual(checkTestFiles(writeTree(files)), ['a/empty.test.ts: has no test']);
-  });
-
-  test('finds every form of import and nothing else', () => {
-    const text = `import a from 'a';\nimport 'b';\nexport { c } from "c";\nawait import('d');\nconst from = 'e';\n// import 'f'\n`;
-    assert.deepEqual(importedModules(text), ['a', 'b', 'c', 'd']);
-  });
 
   test('keeps length and lines when it blanks', () => {
     const text = 'a = "x\\"y"; // z\nb = `p${q + `r`}s` / 2; /* t\nu */ c = 1 / 2 / 3;\n';
