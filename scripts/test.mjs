@@ -29,8 +29,8 @@ import {
 
 /** Outside of a soak, a file that takes longer hangs. */
 const FILE_TIMEOUT_MILLIS = 900_000;
-/** At the lowest priority, a file may have to wait for all others. */
-const IDLE_TIMEOUT_MILLIS = 3_600_000;
+/** A file that only computes runs thousands of seeds, and at the lowest priority it may have to wait for all other files. */
+const COMPUTING_TIMEOUT_MILLIS = 5_400_000;
 /** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
@@ -96,7 +96,7 @@ async function runFile(file, prefix) {
     pipe.setEncoding('utf8').on('data', (text) => {
       output += text;
     });
-  const timeoutMillis = prefix === LOWEST_PRIORITY ? IDLE_TIMEOUT_MILLIS : FILE_TIMEOUT_MILLIS;
+  const timeoutMillis = onlyComputes(file) ? COMPUTING_TIMEOUT_MILLIS : FILE_TIMEOUT_MILLIS;
   const giveUp = () => {
     output += `\nthe file has not ended within ${timeoutMillis / 1000} s\n`;
     child.kill('SIGKILL');

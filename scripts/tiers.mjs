@@ -1,7 +1,7 @@
 /**
  * Says when a test file runs. A name is a file or a folder of test/; the longest name that fits decides.
  *
- * - `fast`: no server processes and no mounts. `npm run test:fast`, under a minute.
+ * - `fast`: no server processes and no mounts. `npm run test:fast` runs them.
  * - `default`: files that no name fits, and a few of real processes. `npm test` runs them and `fast`.
  * - `system`: slow, or needs root or tools beyond a compiler. `.ci/run` runs all three tiers.
  */
@@ -89,6 +89,7 @@ const FILES = {
     'sim/election-times',
     'sim/engine',
     'sim/kept-seeds',
+    'sim/mutants',
     'sim/run-kinds',
     'sim/scenarios/contests',
     'sim/scenarios/far-behind',
@@ -125,7 +126,21 @@ export const RUNS = {
 };
 
 /** The files that take longest start first, in this order, so that none of them runs alone in the end. */
-const LONGEST = ['sim/system', 'native', 'model', 'tools/stress/stress', 'e2e', 'crash', 'cli', 'tools', 'ops'];
+const LONGEST = [
+  'sim/sim',
+  'sim/mutants',
+  'sim/run-kinds',
+  'sim/changes',
+  'sim/system',
+  'native',
+  'model',
+  'tools/stress/stress',
+  'e2e',
+  'crash',
+  'cli',
+  'tools',
+  'ops',
+];
 
 /** True if `name` is the test file `file`, with or without its ending, or a folder that contains it. */
 export const isNamed = (name, file) =>

@@ -20,9 +20,9 @@ import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mou
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 720;
-const CUTS = budget(30, 200);
+const CUTS = budget(60, 200);
 /** Cuts under an overlay outside of a soak: the disk below is one of those that get all the cuts. */
-const CUTS_BELOW_AN_OVERLAY = budget(10, CUTS);
+const CUTS_BELOW_AN_OVERLAY = budget(20, CUTS);
 /** Disks that are looked at, at a time. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;

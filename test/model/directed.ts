@@ -352,6 +352,11 @@ const crashOf = (crashing: 'scribe' | 'leader' | 'learner'): Scope => ({
 /** From the beginning, to the end of what the bounds allow. */
 export const CLOSED: readonly Scope[] = [
   {
+    name: 'one worker and three scribes from the beginning',
+    cast: { scribes: 3, workers: 1 },
+    more: { ...FROM_THE_BEGINNING, ticks: 2 },
+  },
+  {
     name: 'one worker and three scribes from the beginning, one crash',
     cast: { scribes: 3, workers: 1 },
     more: { ...FROM_THE_BEGINNING, crashes: 1 },
@@ -360,11 +365,6 @@ export const CLOSED: readonly Scope[] = [
 
 /** As above, for minutes instead of seconds. Whatever comes of one crash comes of a crash of one of the three. */
 export const CLOSED_IN_SOAK: readonly Scope[] = [
-  {
-    name: 'one worker and three scribes from the beginning',
-    cast: { scribes: 3, workers: 1 },
-    more: { ...FROM_THE_BEGINNING, ticks: 2 },
-  },
   { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
   crashOf('leader'),
   { ...crashOf('scribe'), joined: true },

@@ -12,13 +12,13 @@ import { loadOpened } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
-/** States from each situation. Outside a soak they only show that the situation can still be played. */
-const STATES = budget(300, 4_000_000);
+/** States that are explored from each situation. */
+const STATES = budget(5_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
 /** A new field of a core that snapshot.ts does not know, such as a cache, multiplies the states. */
-const MAX_CLOSED_STATES = budget(60_000, Number.POSITIVE_INFINITY);
-const MIN_STATES = budget(30_000, 1_000_000);
+const MAX_CLOSED_STATES = budget(1_000_000, Number.POSITIVE_INFINITY);
+const MIN_STATES = budget(100_000, 1_000_000);
 
 const cores = await loadOpened([]);
 

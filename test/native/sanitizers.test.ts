@@ -1,7 +1,7 @@
 /**
  * The engine's own tests once more, built to notice what a test cannot see: memory used after it was given back or beyond
  * its end, undefined behaviour, leaks (all of the tests, with fewer disks), and races (those that have threads). Outside
- * of a soak only a few programs are built.
+ * of a soak, only two programs are checked for bad memory.
  */
 
 import assert from 'node:assert/strict';
@@ -23,9 +23,9 @@ const modes = [
   {
     mode: 'address',
     finds: 'bad memory and undefined behaviour',
-    names: budget(['journal_test'], programsOf('test')),
+    names: budget(['journal_test', 'fault_test'], programsOf('test')),
   },
-  { mode: 'thread', finds: 'races', names: budget(['driven_test', 'fast_path_thread_test'], WITH_THREADS) },
+  { mode: 'thread', finds: 'races', names: WITH_THREADS },
 ] as const;
 
 for (const { mode, finds, names } of modes) {

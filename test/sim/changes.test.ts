@@ -1,7 +1,6 @@
 /** Runs in which the members or the leader change all the time. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { checkSeeds, timesReached } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
@@ -10,7 +9,7 @@ import { type RunResult, runSeed } from './run.ts';
 // every step of a change, under partitions; in a fifth of them by quorums that are no majorities and change too. Covers
 // P21, P27–P29.
 
-const HISTORIES = budget(100, 300);
+const HISTORIES = 500;
 
 describe('membership', () => {
   const results: RunResult[] = [];
@@ -43,7 +42,7 @@ describe('membership', () => {
 
 // Leadership handed over many times over, with every invariant of the usual runs.
 
-const SEEDS = budget(5, 300);
+const SEEDS = 300;
 
 test(`P38: in ${SEEDS} seeds every transfer ends in time, by another leader or by the old one going on`, (context) => {
   const results = checkSeeds(SEEDS, 'transfers');

@@ -6,7 +6,7 @@ import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
 
-const TRIALS = budget(50, 1000);
+const TRIALS = budget(150, 1000);
 /** A request to all and their answers. */
 const BROADCAST_MILLIS = 15;
 

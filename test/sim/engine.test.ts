@@ -5,18 +5,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../harness/tier.ts';
 import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
 import { reportFailure } from './report.ts';
 import { type RunKind, type RunResult, runSeed } from './run.ts';
 
-/** A run takes three times as long as one on the disk of disk.ts. One more seed of each kind reaches a rare branch. */
-const SEEDS: readonly (readonly [kind: RunKind, count: number, rare: number])[] = [
-  ['faults', budget(10, 100), 76],
-  ['members', budget(10, 60), 21],
-  ['rot', budget(6, 20), 14],
+/** A run takes three times as long as one on the disk of disk.ts. */
+const SEEDS: readonly (readonly [kind: RunKind, count: number])[] = [
+  ['faults', 100],
+  ['members', 60],
+  ['rot', 20],
 ];
 /** A crash with writes in flight that are told to be durable too soon comes about every few seeds. */
 const MAX_SEEDS = 100;
@@ -27,9 +26,9 @@ describe('simulator with the real engine', () => {
   const cores = onEngine();
   const results: RunResult[] = [];
 
-  for (const [kind, seeds, rare] of SEEDS) {
+  for (const [kind, seeds] of SEEDS) {
     test(`R29 R30: ${seeds} seeds of ${kind} keep every invariant on disks of the real engine`, () => {
-      for (const seed of [...Array.from({ length: seeds }, (_, at) => at + 1), rare]) {
+      for (let seed = 1; seed <= seeds; seed++) {
         const result = runSeed(seed, cores, kind);
         if (result.violation !== null) assert.fail(reportFailure(result, cores));
         results.push(result);

@@ -11,7 +11,7 @@ import { type RunResult, runSeed } from './run.ts';
 
 // Lease reads among faults, transfers and drifting clocks, with every invariant of the usual runs.
 
-const LEASE_SEEDS = budget(5, 300);
+const LEASE_SEEDS = 300;
 
 test(`R22 P34: in ${LEASE_SEEDS} seeds with leases on, and clocks that drift as far as is allowed, no read is stale`, () => {
   const executed = checkSeeds(LEASE_SEEDS, 'leases').reduce((sum, result) => sum + result.executed, 0);
@@ -20,7 +20,7 @@ test(`R22 P34: in ${LEASE_SEEDS} seeds with leases on, and clocks that drift as 
 
 // Whole clusters whose scribes drop their logs again and again, while everything else goes wrong as usual.
 
-const SNAPSHOT_SEEDS = budget(6, 100);
+const SNAPSHOT_SEEDS = 100;
 /** What must have happened for these runs to mean anything. */
 const RARE = ['snapshot beyond the log', 'worker starts from a snapshot', 'worker needs a newer snapshot', 'read gone'];
 
@@ -32,7 +32,7 @@ test(`P20 P37 R24 R25 S49: in ${SNAPSHOT_SEEDS} seeds nothing is lost with the l
 // Clusters on disks that rot, among all other faults: everything is found, repaired from a peer, and nothing lost is
 // counted.
 
-const ROT_SEEDS = budget(20, 100);
+const ROT_SEEDS = 100;
 
 describe('disks that rot', () => {
   const results: RunResult[] = [];
@@ -56,7 +56,7 @@ describe('disks that rot', () => {
 
 // Clusters that lose every copy of a committed entry: they stop there, say so, and go on when one copy comes back.
 
-const HALT_SEEDS = budget(10, 100);
+const HALT_SEEDS = 100;
 
 describe('an entry that no disk can read', () => {
   test(`R31 S11: ${HALT_SEEDS} clusters halt at it, answer nothing that rests on it, and repair all copies from one`, () => {
@@ -69,7 +69,7 @@ describe('an entry that no disk can read', () => {
 // Whole clusters with clients whose first answers are all lost: each call is applied once, and its answers are the
 // same.
 
-const REPEAT_SEEDS = budget(8, 60);
+const REPEAT_SEEDS = 60;
 
 /** The invariant that the first seeds break while `change` is made to the table of sessions. */
 function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string | undefined {
@@ -106,8 +106,8 @@ describe('calls that are sent again', () => {
 // timers as people set them. What needs hours to go wrong (numbers that only grow, something forgotten at each
 // election) shows here.
 
-/** A life takes as long as two dozen of the usual seeds: most of them are for a soak. */
-const LONG_RUNS = budget(1, 500);
+/** Fifty long runs are one day in the life of a cluster. */
+const LONG_RUNS = budget(50, 500);
 const CLUSTER_DAYS = LONG_RUNS / 50;
 
 test(`P10 P22 P24: ${LONG_RUNS} long runs, ${CLUSTER_DAYS} cluster-days, keep every invariant`, (context) => {

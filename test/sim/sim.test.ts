@@ -14,9 +14,7 @@ import { FAULT_KINDS } from './plan.ts';
 import { checkSeeds, reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const SEEDS = budget(120, 2400);
-/** Reaches `record waits for room`, as about one seed in a thousand does. A change of the core may take another. */
-const RARE_SEED = 727;
+const SEEDS = 3700;
 
 /** Branches that matter and are not taken by a cluster in peace. */
 const RARE = [
@@ -60,11 +58,9 @@ describe('simulator', () => {
   });
 
   test('the seeds reach every rare branch', () => {
-    const rare = runSeed(RARE_SEED, realCores);
-    assert.equal(rare.violation, null);
     for (const branch of RARE)
       assert.ok(
-        [...results, rare].some(({ reached }) => reached.has(branch)),
+        results.some(({ reached }) => reached.has(branch)),
         `never reached: ${branch}`,
       );
   });

@@ -18,7 +18,7 @@ import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget } from '../harness/tier.ts';
 import { SEGMENT_BYTES } from './temporary.ts';
 
-const ROUNDS = budget(5, 100);
+const ROUNDS = budget(10, 100);
 const DISK_MEBIBYTES = 256;
 /** A few blocks in flight take a quarter of a second. */
 const BYTES_PER_SECOND = 16 * 1024 * 1024;

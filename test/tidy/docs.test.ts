@@ -8,6 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, test } from 'node:test';
+import { stripVTControlCharacters } from 'node:util';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 import { EVERY_MUTANT } from '../sim/mutants/every-mutant.ts';
@@ -32,7 +33,7 @@ test('the check of links fails for a missing file and for a missing heading', ()
   const remark = [join(ROOT, 'node_modules/.bin/remark'), '.', '--frail', '--rc-path', join(ROOT, 'package.json')];
   const { status, stderr } = spawnSync(process.execPath, remark, { cwd: tree, encoding: 'utf8' });
   assert.equal(status, 1, stderr);
-  assert.deepEqual(stderr.match(/Cannot find [^`]*`[^`]*`/g), [
+  assert.deepEqual(stripVTControlCharacters(stderr).match(/Cannot find [^`]*`[^`]*`/g), [
     'Cannot find file `three.md`',
     'Cannot find heading for `#gone`',
   ]);

@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ROOT } from '../../harness/root.ts';
-import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
@@ -12,9 +11,6 @@ import { loadPatched } from './patched-core.ts';
 
 /** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
 const MAX_SEEDS = 3000;
-
-/** One shows that the method works. `npm run mutants` tries all. */
-const TRIED = budget(EVERY_MUTANT.slice(0, 1), [...EVERY_MUTANT]);
 
 /** Seeds that have found rare bugs, by the name of the mutant. They are tried first; a change of the core may make them useless. */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
@@ -28,7 +24,7 @@ function* seedsFor(mutant: string): Generator<number> {
 }
 
 describe('mutants', () => {
-  for (const mutant of TRIED) {
+  for (const mutant of EVERY_MUTANT) {
     test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
       const cores = await loadPatched(mutant.patches);
       const run = mutant.run ?? runSeed;

@@ -2,16 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { quantile } from '../election-times.ts';
 import { contest, restartLoop, swizzle } from './contests.ts';
 
 const TIMEOUT_MILLIS = 150;
-const CONTESTS = budget(25, 1000);
-const LOOPS = budget(1, 3);
+const CONTESTS = 1000;
+const LOOPS = 3;
 const LOOP_SECONDS = 20;
-const SWIZZLES = budget(3, 100);
+const SWIZZLES = 100;
 
 describe('workers whose time-outs are all the same', () => {
   for (const workers of [2, 3, 4, 5]) {

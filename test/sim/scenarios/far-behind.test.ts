@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { median } from '../../../src/base/statistics.ts';
 import { MAX_CATCH_UP_READS } from '../../../src/core/limits.ts';
-import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
 import { loadPatched } from '../mutants/patched-core.ts';
@@ -12,7 +11,7 @@ import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
-const SEEDS = budget(1, 10);
+const SEEDS = 10;
 const ONE_AT_A_TIME = {
   file: 'core/limits.js',
   find: `MAX_CATCH_UP_READS = ${MAX_CATCH_UP_READS};`,

@@ -1,7 +1,6 @@
 /** Leaders that are cut off, deposed or paused. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { outcomesOf } from '../scene.ts';
 import { runDeposedReader, VARIANTS } from './deposed-reader.ts';
@@ -10,7 +9,7 @@ import { runPauses } from './pauses.ts';
 
 // A leader with a lease is cut off in the ways that lead closest to a stale read, many times over.
 
-const READER_SEEDS = budget(8, 50);
+const READER_SEEDS = 50;
 
 describe('a leader with a lease that is cut off', () => {
   for (const way of VARIANTS) {
@@ -26,7 +25,7 @@ describe('a leader with a lease that is cut off', () => {
 
 // A blank disk under the uuid of a voter meets a leader that still takes it for a non-voter, many times over.
 
-const NON_VOTER_SEEDS = budget(10, 100);
+const NON_VOTER_SEEDS = 100;
 
 test(`P21 R26: in ${NON_VOTER_SEEDS} seeds a leader that was deposed calls nobody a non-voter`, () => {
   const meetings = outcomesOf(NON_VOTER_SEEDS, (seed) => runForgottenNonVoter(seed, realCores)).filter(
@@ -37,7 +36,7 @@ test(`P21 R26: in ${NON_VOTER_SEEDS} seeds a leader that was deposed calls nobod
 
 // Leaders that stand still for less than their election time-out, many times over.
 
-const PAUSE_SEEDS = budget(6, 50);
+const PAUSE_SEEDS = 50;
 
 test(`R8 P35: in ${PAUSE_SEEDS} seeds eight pauses below the time-out cost no election, whatever the scribes are set to`, () => {
   const served = outcomesOf(PAUSE_SEEDS, (seed) => runPauses(seed, realCores));

@@ -4,13 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
 import { appendOf } from '../../core/worker/bench.ts';
-import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { realCores } from '../cores.ts';
 import { calm, outcomesOf, pass, playScene } from '../scene.ts';
 import type { World } from '../world.ts';
 
-const CONTACT_SEEDS = budget(6, 50);
+const CONTACT_SEEDS = 50;
 /** Two heartbeats: a probe each, and what is lost with one of them. */
 const MAX_MILLIS = 100;
 
@@ -73,7 +72,7 @@ test(`R8 P07: in ${CONTACT_SEEDS} seeds a leader leads on in its term when conta
 
 // Terms that no cluster comes to, claimed by a worker with a certificate: they keep nobody from leading.
 
-const TERM_SEEDS = budget(6, 30);
+const TERM_SEEDS = 30;
 
 const adaptFarTerms = calm({ workers: 3, clients: 2 }, { electionTimeoutMaxMillis: 300 });
 const GIVE_UP_MILLIS = 20_000;

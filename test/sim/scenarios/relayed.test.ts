@@ -2,14 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { budget } from '../../harness/tier.ts';
 import { Clients } from '../clients.ts';
 import { type Cores, realCores } from '../cores.ts';
 import { calm, outcomesOf, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
-const SEEDS = budget(1, 10);
+const SEEDS = 10;
 
 const MILLIS = 3000;
 const LATENCY_MILLIS = 1;

@@ -1,13 +1,12 @@
 /** A quorum of disks is put back on old copies, many times over. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { outcomesOf } from '../scene.ts';
 import { runRestored, VARIANTS, type Way } from './restored.ts';
 import { runRolledBack } from './rolled-back.ts';
 
-const SEEDS = budget(4, 100);
+const SEEDS = 100;
 
 const WHAT: Record<Way, string> = {
   together: 'what a quorum lost comes back from whoever else has it, if they start together',
