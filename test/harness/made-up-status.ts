@@ -101,7 +101,6 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     objects: { held: 0, bytes: 0, damaged: [], missing: [], repaired: 0, lastError: null },
     links: {
       transport: 'ws',
-      uwsUnavailableReason: null,
       peers: [],
       wanted: [],
       olderWorkers: [],

@@ -11,7 +11,7 @@ import { address, addresses, badOption, choice, directoryPath, filePath, integer
 import { peerOptions, peersIn } from './peer-options.ts';
 
 export const transport = choice({
-  description: 'What serves links: with auto, replication is native, and a worker without TLS takes uws for the rest.',
+  description: 'What serves links: with auto, replication is native and ws serves the rest. uws needs uWebSockets.js.',
   defaultValue: 'auto',
   choices: ['auto', 'uws', 'ws'],
 });

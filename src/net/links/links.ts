@@ -78,8 +78,6 @@ export interface LinksOptions {
 export interface LinksStatus {
   /** What serves those links of this node that are not native: `uws`, `ws`, or `tls`, which is ws with certificates. */
   readonly transport: string;
-  /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
-  readonly uwsUnavailableReason: string | null;
   /**
    * Why this node's links between workers and scribes are not native, so that they have no fast path; null if it offers that.
    * Absent in the status of an older server.
@@ -114,18 +112,12 @@ export interface LinksStatus {
 /** Names what serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
-  const {
-    transport,
-    uwsUnavailableReason: whyNotUws,
-    nativeUnavailableReason: whyNotNative,
-    notNativeWith = [],
-  } = links;
-  const library = whyNotUws ? `${transport}, because ${whyNotUws}` : transport;
-  if (whyNotNative === undefined) return library;
-  if (whyNotNative !== null) return `${library}; replication is not native, because ${whyNotNative}`;
+  const { transport, nativeUnavailableReason: whyNotNative, notNativeWith = [] } = links;
+  if (whyNotNative === undefined) return transport;
+  if (whyNotNative !== null) return `${transport}; replication is not native, because ${whyNotNative}`;
   const but =
     notNativeWith.length === 0 ? '' : `; not with ${notNativeWith.join(', ')}: not offered, or no descriptor was left`;
-  return `native for replication, else ${library}${but}`;
+  return `native for replication, else ${transport}${but}`;
 }
 
 /**
@@ -324,7 +316,6 @@ export class Links {
   status(whyNoFastPath: string | null = null): LinksStatus {
     return {
       transport: this.#options.transport.name,
-      uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
       nativeUnavailableReason: whyNoFastPath ?? this.#options.transport.nativeUnavailableReason ?? null,
       notNativeWith: this.#replicationPeers
         .filter(({ link }) => link.native == null || link.isPeerNative !== true)

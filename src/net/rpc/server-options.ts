@@ -32,8 +32,8 @@ export interface ServerOptions {
    */
   readonly insecure?: boolean;
   /**
-   * What serves links. With `auto`, those between workers and scribes are native; a worker accepts others with uWebSockets.js
-   * if that is installed and there is no TLS, otherwise with ws. `uws` and `ws` serve all links, without a fast path.
+   * What serves links. With `auto`, the links between workers and scribes are native, and `ws` serves the others. `ws` and
+   * `uws` serve all links, without the scribes' fast path. `uws` needs the optional package uWebSockets.js, and serves no TLS.
    * @defaultValue `auto`
    */
   readonly transport?: TransportChoice;

@@ -14,7 +14,7 @@ import { Relay } from '../../../src/tools/cluster/relay.ts';
 import type { LinkSpeed } from '../../../src/tools/cluster/wire.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 import { dial, End, LIMITS, type Limits, rawConnect, rawExchange, rawUpgraded, Server, UPGRADE } from './ends.ts';
-import { UWS_DOES_NOT_LOAD } from './uws-skip.ts';
+import { IS_UWS_INSTALLED, UWS_DOES_NOT_LOAD } from './uws-skip.ts';
 
 const pattern = (length: number, seed: number): Buffer => {
   const bytes = Buffer.allocUnsafe(length);
@@ -442,6 +442,10 @@ describe('dialling', async () => {
 });
 
 describe('the choice of a transport', () => {
+  it('finds uWebSockets.js installed, so that its tests are not skipped unnoticed', () => {
+    assert.ok(IS_UWS_INSTALLED, 'run `npm run setup`');
+  });
+
   it('loads the native uWebSockets.js here, not a stand-in', { skip: UWS_DOES_NOT_LOAD }, async () => {
     assert.equal((await selectTransport('uws')).name, 'uws');
     const report = process.report.getReport() as unknown as { sharedObjects: string[] };
@@ -451,24 +455,23 @@ describe('the choice of a transport', () => {
     );
   });
 
-  it('takes uWebSockets.js by itself where it loads', { skip: UWS_DOES_NOT_LOAD }, async () => {
-    assert.equal((await selectTransport('auto')).name, 'uws');
+  it('does not take uWebSockets.js by itself, even where it loads', { skip: UWS_DOES_NOT_LOAD }, async () => {
+    assert.equal((await selectTransport('auto', undefined, 'worker')).name, 'ws');
   });
 
-  it('takes ws where uWebSockets.js is not installed, and says how to get it', () => {
+  it('refuses uws where uWebSockets.js is not installed, and says how to get it', () => {
     const hook = `export const resolve = (name, context, next) =>
       next(name === 'uWebSockets.js' ? 'a-package-that-is-not-there' : name, context);`;
     const program = `
       import { register } from 'node:module';
       register('data:text/javascript,' + encodeURIComponent(${JSON.stringify(hook)}));
       const { selectTransport } = await import(${JSON.stringify(import.meta.resolve('../../../src/net/links/transport/select.js'))});
-      const { name, uwsUnavailableReason } = await selectTransport('auto');
-      console.log(name, uwsUnavailableReason);
+      await selectTransport('uws').catch(({ code, message }) => console.log(code, message));
     `;
     const args = ['--input-type=module', '--eval', program];
     assert.match(
       execFileSync(process.execPath, args, { encoding: 'utf8' }),
-      /^ws uWebSockets\.js, .* not installed \(npm install github:uNetworking\/uWebSockets\.js#v[\d.]+\)$/m,
+      /^BAD_OPTION transport uws: uWebSockets\.js is not installed \(npm install github:uNetworking\/uWebSockets\.js#v[\d.]+\)$/m,
     );
   });
 });

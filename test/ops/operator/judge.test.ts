@@ -56,7 +56,6 @@ const host = (given: Partial<HostStatus>): { host: HostStatus } => ({ host: { ..
 const SOUND: TcpStatus = { roundTripMicros: 200, packets: 3000, lostPackets: 1 };
 const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStatus => ({
   transport: 'uws',
-  uwsUnavailableReason: null,
   peers: ['a', 'b', 'c'].map((id) => ({
     key: scribeKey(uuidOf(id)),
     remote: `${id}:1`,

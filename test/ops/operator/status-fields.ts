@@ -11,7 +11,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   GroupStatus: 'deadLetters floor lag pending',
   HistoryStatus: 'activity events runsMillis',
   HostStatus: 'cores cpu kernel memoryBytes name node wallMillis',
-  LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport uwsUnavailableReason',
+  LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport',
   LogFigures: 'bytes name records recordsPerSecond',
   LogsStatus: 'busiest bytes count groups largest storage',
   NodeStatus: 'scribe worker',

@@ -10,7 +10,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { addressOf, isLoopback } from '../../../net/address.ts';
 import { descriptorBudget } from '../../../net/descriptor-budget.ts';
-import { chooseUws, type TransportChoice } from '../../../net/links/transport/select.ts';
+import { requireUws, type TransportChoice } from '../../../net/links/transport/select.ts';
 import type { Security } from '../../../net/security.ts';
 import { gauge, type ServiceMetric } from '../../../net/status/services.ts';
 import { admit, type Rules } from './admission.ts';
@@ -92,7 +92,7 @@ export class HttpPort {
     const { certificate } = this.#protection;
     if (certificate !== null && transport === 'uws')
       throw new ScriptoriumError('BAD_OPTION', 'transport uws: an HTTP port with TLS is served by node:http; use auto');
-    const uws = transport === 'uws' ? await chooseUws(transport) : null;
+    const uws = transport === 'uws' ? await requireUws() : null;
     const options: ListenerOptions = {
       host,
       port,

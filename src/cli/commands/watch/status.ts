@@ -88,12 +88,12 @@ const serversIn = ({ scribes, workers }: ClusterStatus) => [
   ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
 ];
 
-/** Says which library serves the links of which servers. Advice on a faster one is left to `bench`. */
+/** Says which library serves the links of which servers. */
 function describeLinks(status: ClusterStatus): string[] {
   const ids = new Map<string, string[]>();
   for (const { id, links } of serversIn(status)) {
     if (links === null) continue;
-    const transport = describeTransport({ ...links, uwsUnavailableReason: null });
+    const transport = describeTransport(links);
     ids.set(transport, [...(ids.get(transport) ?? []), id]);
   }
   return [...ids].map(([transport, served]) => `links of ${[...new Set(served)].join(', ')}: ${transport}`);

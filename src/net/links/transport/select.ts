@@ -1,7 +1,10 @@
 /**
- * Chooses what serves links. Those between workers and scribes are native. For the others, uWebSockets.js is faster than
- * `ws`, but it is only a server, does not tell whose certificate a client has, and gives no connection away. So `ws` dials,
- * and also listens where there are certificates, on a shared port, and at a scribe with native links.
+ * Chooses what serves a server's links. By default, the addon serves those between workers and scribes, and Node's sockets
+ * serve all others.
+ *
+ * uWebSockets.js is an optional package, and is loaded only when it is asked for by name. It cannot dial, does not tell whose
+ * certificate a client has, and cannot take over a connection from a shared port. So Node's sockets always dial, and always
+ * listen on a shared port.
  */
 import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -14,8 +17,9 @@ import { loadUws, type Uws } from './uws-port.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
 
 /**
- * `auto`: the addon serves the links between workers and scribes, and uWebSockets.js, if it loads, the others that a worker
- * accepts. With `uws` or `ws`, that library serves all links.
+ * What serves a server's links. With `auto`, the addon serves the links between workers and scribes, and Node's sockets serve
+ * the others. With `ws`, Node's sockets serve all links. With `uws`, the optional package uWebSockets.js serves all links that
+ * the server accepts.
  */
 export type TransportChoice = 'auto' | 'uws' | 'ws';
 
@@ -26,8 +30,8 @@ const UWS_RELEASE = process.versions.node.startsWith('20.')
 
 function whyNotLoaded(error: Error): string {
   if ('code' in error && error.code === 'ERR_MODULE_NOT_FOUND')
-    return `uWebSockets.js, which is faster, is not installed (npm install ${UWS_RELEASE})`;
-  return `uWebSockets.js, which is faster, does not load here: ${error.message.split('\n')[0]}`;
+    return `uWebSockets.js is not installed (npm install ${UWS_RELEASE})`;
+  return `uWebSockets.js does not load here: ${error.message.split('\n')[0]}`;
 }
 
 /**
@@ -49,8 +53,7 @@ export async function selectTransport(
   const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
   const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;
   const parts = { security, share, native, accepting: server === 'scribe' ? native : null, nativeUnavailableReason };
-  const needsNode = choice === 'ws' || credentials !== null || parts.accepting !== null || share !== undefined;
-  return new WebSocketTransport(parts, needsNode ? null : await tryUws(choice));
+  return new WebSocketTransport(parts, choice === 'uws' && share === undefined ? await requireUws() : null);
 }
 
 interface Parts {
@@ -64,7 +67,6 @@ interface Parts {
 
 class WebSocketTransport implements Transport {
   readonly name: Transport['name'];
-  readonly uwsUnavailableReason?: string;
   readonly nativeLinks?: NativeLinks;
   readonly acceptsNative: boolean;
   readonly sharesPort: boolean;
@@ -72,14 +74,13 @@ class WebSocketTransport implements Transport {
   readonly #parts: Parts;
   readonly #uws: Uws | null;
 
-  /** `library`: null if uWebSockets.js is not wanted. */
-  constructor(parts: Parts, library: Uws | Error | null) {
+  /** `uws`: null if uWebSockets.js is not wanted. */
+  constructor(parts: Parts, uws: Uws | null) {
     this.#parts = parts;
-    this.#uws = library instanceof Error ? null : library;
+    this.#uws = uws;
     this.name = this.#uws !== null ? 'uws' : parts.security.credentials === null ? 'ws' : 'tls';
     this.acceptsNative = parts.accepting !== null;
     this.sharesPort = parts.share !== undefined;
-    if (library instanceof Error) this.uwsUnavailableReason = whyNotLoaded(library);
     if (parts.native !== null) this.nativeLinks = parts.native.links;
     if (parts.nativeUnavailableReason !== null) this.nativeUnavailableReason = parts.nativeUnavailableReason;
   }
@@ -103,18 +104,10 @@ function whyNotNative(choice: TransportChoice, { credentials }: Security): strin
   return credentials === null ? null : addon().whyNoNativeTls();
 }
 
-/**
- * Loads uWebSockets.js for a port. Null if Node.js is to serve instead.
- * @throws BAD_OPTION if `choice` is `uws` and the library does not load.
- */
-export async function chooseUws(choice: TransportChoice): Promise<Uws | null> {
-  const library = choice === 'ws' ? null : await tryUws(choice);
-  return library instanceof Error ? null : library;
-}
-
-async function tryUws(choice: 'auto' | 'uws'): Promise<Uws | Error> {
+/** Loads uWebSockets.js. Rejects with BAD_OPTION, which says how to get the package, if it does not load. */
+export async function requireUws(): Promise<Uws> {
   const library = await loadUws();
-  if (library instanceof Error && choice === 'uws')
+  if (library instanceof Error)
     throw new ScriptoriumError('BAD_OPTION', `transport uws: ${whyNotLoaded(library)}`, { cause: library });
   return library;
 }

@@ -95,8 +95,6 @@ export interface DialOptions {
 export interface Transport {
   /** `tls` is `ws` with certificates. */
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
-  /** Why `auto` chose `ws`, although uWebSockets.js is faster, and what to do about it. */
-  readonly uwsUnavailableReason?: string;
   /** The links between workers and scribes are among these, as far as the other side agrees. */
   readonly nativeLinks?: NativeLinks;
   /** True if any caller may ask for a native link, which takes two descriptors. */

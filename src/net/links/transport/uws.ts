@@ -1,4 +1,4 @@
-/** Accepts WebSocket connections with the library uWebSockets.js, which is faster than the transport `ws`. */
+/** Accepts WebSocket connections with the library uWebSockets.js, for a server whose transport is `uws`. */
 
 import {
   CLOSE_ABNORMAL,

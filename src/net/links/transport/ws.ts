@@ -1,6 +1,5 @@
 /**
- * The transport `ws`: WebSocket on Node's sockets. It always dials. It listens if uWebSockets.js does not load, if there are
- * certificates, which that library does not show, and where links may become native: it gives no connection away.
+ * The transport `ws`: WebSocket on Node's sockets. It always dials, and it listens unless the transport `uws` was chosen.
  * `SocketLink` takes over a connection after the upgrade.
  */
 

@@ -8,12 +8,12 @@ import { HttpPort, type HttpPortOptions } from '../../../../src/apps/streams/htt
 import { Alarms } from '../../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { splitAddress } from '../../../../src/net/address.ts';
-import { chooseUws } from '../../../../src/net/links/transport/select.ts';
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
+import { UWS_DOES_NOT_LOAD } from '../../../net/links/uws-skip.ts';
 
 export const LIBRARIES = [
   { library: 'node', transport: 'ws', skip: false },
-  { library: 'uws', transport: 'uws', skip: (await chooseUws('auto')) === null && 'uWebSockets.js does not load' },
+  { library: 'uws', transport: 'uws', skip: UWS_DOES_NOT_LOAD },
 ] as const;
 
 export const echo = (exchange: Exchange): void => exchange.respond(200, {}, exchange.body);
