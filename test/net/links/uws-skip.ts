@@ -6,7 +6,11 @@ import { loadUws } from '../../../src/net/links/transport/uws-port.ts';
 
 const library = await loadUws();
 
-export const IS_UWS_INSTALLED = !(library instanceof Error && 'code' in library && library.code === 'ERR_MODULE_NOT_FOUND');
+export const IS_UWS_INSTALLED = !(
+  library instanceof Error &&
+  'code' in library &&
+  library.code === 'ERR_MODULE_NOT_FOUND'
+);
 
 function whyUwsDoesNotLoad(): string | false {
   if (!(library instanceof Error)) return false;

@@ -41,6 +41,11 @@ export interface Framing {
 
 export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes'> {
   readonly isDialled: boolean;
+  /**
+   * Whether a large message is sent in fragments, with a pong between them. uWebSockets.js does not report a part of a frame,
+   * but it does report a pong, and so sees that the sender is alive. Default: false.
+   */
+  readonly sendsFragments?: boolean;
   /** What is sent before all frames: the answer to the upgrade, or nothing. */
   readonly answer: string;
   /** What has arrived behind the head of the upgrade. */
@@ -133,14 +138,11 @@ export class StreamFraming implements Framing {
     if (!this.#socket.writableEnded) this.#socket.end(); // a second call makes an error, with its stack, and drops it
   }
 
-  /**
-   * One system call. uWebSockets.js, which may be what listens without TLS, does not report a part of a frame. So it is
-   * sent fragments with pongs between them, which it does report, and does not answer.
-   */
+  /** Writes the message without a copy, in one system call. */
   #sendInPlace(message: Uint8Array): void {
     const socket = this.#socket;
-    const { isDialled } = this.#options;
-    const step = isDialled && !('encrypted' in socket) ? MARK_BYTES : message.length;
+    const { isDialled, sendsFragments = false } = this.#options;
+    const step = sendsFragments ? MARK_BYTES : message.length;
     socket.cork();
     for (let at = 0; at < message.length; at += step) {
       const part = message.length <= step ? message : message.subarray(at, at + step);

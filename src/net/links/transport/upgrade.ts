@@ -14,6 +14,8 @@ const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 const REFUSAL_HEADER = 'scriptorium-refusal';
 /** In a request: the dialler can read and write the link natively. In the answer: the acceptor does so too. */
 const NATIVE_HEADER = 'scriptorium-native';
+/** In an answer: the acceptor notices the parts of a frame as they arrive, so a large message needs no fragments. */
+const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;
 /** What a head of HTTP, or the beginning of one, can be. Anything else is refused at once, such as a TLS handshake. */
 const MAY_BE_HEAD = /^[A-Z][\t\r\n -~\x80-\xff]*$/;
@@ -60,6 +62,8 @@ const printable = (text: string): string => text.slice(0, MAX_REFUSAL_CHARACTERS
 const nativeIf = (isNative: boolean): readonly string[] => (isNative ? [`${NATIVE_HEADER}: 1`] : []);
 
 export const saysNative = ({ headers }: Head): boolean => headers.get(NATIVE_HEADER) === '1';
+
+export const takesWholeMessages = ({ headers }: Head): boolean => headers.get(WHOLE_HEADER) === '1';
 
 export const newKey = (): string => Buffer.from(randomHex(16), 'hex').toString('base64');
 
@@ -116,5 +120,6 @@ export const acceptanceOf = (head: Head, isNative: boolean): string =>
     'HTTP/1.1 101 Switching Protocols',
     ...UPGRADE,
     `Sec-WebSocket-Accept: ${proofOf(keyIn(head))}`,
+    `${WHOLE_HEADER}: 1`,
     ...nativeIf(isNative),
   );

@@ -32,6 +32,7 @@ import {
   refusal,
   rejectionOf,
   saysNative,
+  takesWholeMessages,
   upgradeRequest,
 } from './upgrade.ts';
 
@@ -117,7 +118,16 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
       return fail(error.message, true);
     }
     const { maxFrameBytes, maxOutboxBytes, address: remote } = options;
-    const framingOptions = { maxFrameBytes, maxOutboxBytes, isDialled: true, answer: '', rest: head!.rest };
+    // uWebSockets.js serves no TLS.
+    const sendsFragments = credentials === null && !takesWholeMessages(head!);
+    const framingOptions = {
+      maxFrameBytes,
+      maxOutboxBytes,
+      isDialled: true,
+      sendsFragments,
+      answer: '',
+      rest: head!.rest,
+    };
     const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
     if (framing === null) return fail(NOT_TAKEN);
     link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified, isPeerNative: saysNative(head!) });
