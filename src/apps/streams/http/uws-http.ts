@@ -2,7 +2,8 @@
 
 import { STATUS_CODES } from 'node:http';
 import { pause } from '../../../base/clock.ts';
-import { listenOn, type Uws } from '../../../net/links/transport/uws-port.ts';
+import { listenOn } from '../../../net/links/transport/uws-port.ts';
+import type { HttpRequest, HttpResponse, Uws } from '../../../net/links/transport/uws-types.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import {
   addHeader,
@@ -19,10 +20,6 @@ const COPIED_BYTES = 16 * 1024;
 const LINGER_MILLIS = 100;
 
 const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => [Number(code), `${code} ${text}`]));
-
-type Route = Parameters<ReturnType<Uws['App']>['any']>[1];
-type HttpResponse = Parameters<Route>[0];
-type HttpRequest = Parameters<Route>[1];
 
 class UwsResponder implements Responder {
   /** Without a length, the library tells only at the price of an empty line whether a chunk has left. */
@@ -153,7 +150,7 @@ export async function listenWithUws(
     connections += change;
     if (change > 0 && connections > limits.connections) connection.close();
   };
-  app.filter((connection, change) => count(connection, Number(change)));
+  app.filter(count);
   app.any('/*', (response, request) => {
     const responder = new UwsResponder(response);
     const events = requested(headOf(request), responder);

@@ -13,7 +13,8 @@ import type { PortShare } from '../../shared-port.ts';
 import { NativeFramings } from './native-framing.ts';
 import type { DialOptions, Listener, ListenOptions, Transport } from './transport.ts';
 import { listenUws } from './uws.ts';
-import { loadUws, type Uws } from './uws-port.ts';
+import { loadUws } from './uws-port.ts';
+import type { Uws } from './uws-types.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
 
 /**

@@ -1,18 +1,10 @@
 /** Loads uWebSockets.js, and has one of its apps listen. */
 
-// biome-ignore lint/suspicious/noTsIgnore: there is an error only where the package is missing
-/** @ts-ignore This form of comment stays in the declarations, which must compile without the optional package. */
-import type * as Library from 'uWebSockets.js';
 import { createServer } from 'node:net';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { listen as listenTcp } from '../../listen.ts';
 import { hasDescriptors } from './uws-limiter.ts';
-
-export type TemplatedApp = Library.TemplatedApp;
-export type WebSocket<Data> = Library.WebSocket<Data>;
-
-/** The module uWebSockets.js, which is optional. */
-export type Uws = typeof Library;
+import type { ListenSocket, TemplatedApp, Uws } from './uws-types.ts';
 
 /** In a variable, so that a bundler does not look for this optional, native package. */
 const PACKAGE = ['uWebSockets', 'js'].join('.');
@@ -34,7 +26,7 @@ export async function loadUws(): Promise<Uws | Error> {
  */
 export async function listenOn(
   library: Uws,
-  app: Library.TemplatedApp,
+  app: TemplatedApp,
   host: string,
   asked: number,
 ): Promise<{ readonly port: number; stop(): void }> {
@@ -45,7 +37,7 @@ export async function listenOn(
     await freePort(host, wanted); // the library gives no reason, but Node does
     throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${host}:${wanted}: another process used it`);
   }
-  const port = library.us_socket_local_port(socket as never);
+  const port = library.us_socket_local_port(socket);
   const deafen = (): void => {
     if (socket !== false) library.us_listen_socket_close(socket);
     socket = false;
@@ -68,16 +60,10 @@ export async function listenOn(
   return { port, stop };
 }
 
-function bind(app: TemplatedApp, host: string, port: number): Promise<Library.us_listen_socket | false> {
+function bind(app: TemplatedApp, host: string, port: number): Promise<ListenSocket | false> {
   return new Promise((resolve) => {
     // Without the exclusive flag, a second process could listen on this port and receive half of the links.
-    const listenWithFlags = app.listen as unknown as (
-      host: string,
-      port: number,
-      flags: number,
-      done: (socket: Library.us_listen_socket | false) => void,
-    ) => void;
-    listenWithFlags.call(app, host, port, EXCLUSIVE_PORT, resolve);
+    app.listen(host, port, EXCLUSIVE_PORT, resolve);
   });
 }
 

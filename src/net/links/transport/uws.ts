@@ -12,7 +12,8 @@ import { watchDrain } from './drain.ts';
 import { MARK_BYTES, Receipts } from './receipts.ts';
 import type { Link, LinkHandlers, Listener, ListenOptions } from './transport.ts';
 import { isHeardOut, UwsLimiter } from './uws-limiter.ts';
-import { listenOn, type TemplatedApp, type Uws, type WebSocket } from './uws-port.ts';
+import { listenOn } from './uws-port.ts';
+import type { TemplatedApp, Uws, WebSocket } from './uws-types.ts';
 import { WriteGatherer } from './write-gatherer.ts';
 
 const IDLE_TIMEOUT_SECONDS = 16;
@@ -151,7 +152,7 @@ export async function listenUws(library: Uws, options: ListenOptions): Promise<L
 
 function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): void {
   const limiter = new UwsLimiter(options.maxConnections ?? Number.POSITIVE_INFINITY, links);
-  app.filter((connection, change) => limiter.passed(connection, Number(change)));
+  app.filter((connection, change) => limiter.passed(connection, change));
   app.ws<UserData>('/', {
     compression: 0,
     maxPayloadLength: options.maxFrameBytes,
