@@ -7,6 +7,7 @@ import { checkArgument, withMethods } from '../../base/options.ts';
 import type { CallOptions, LogService } from '../../node/client/log-service.ts';
 import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
 import { fromFetch, fromNode, type Incoming } from './incoming.ts';
+import { NodeConnection } from './node-connection.ts';
 import {
   type AdminHandlerOptions,
   checkAdminOptions,
@@ -30,6 +31,15 @@ const FAILED = plain(500, "not executed: the request could not be checked; see t
 
 function send({ head, responder }: Incoming, { code, headers, body }: Page): void {
   responder.respond(code, headers, head.method === 'HEAD' ? null : body, false);
+}
+
+/** The library that converts requests is loaded by the first one, because an application may use only `fetch`. */
+async function nodeListener(handle: (incoming: Incoming) => void) {
+  const { fetchListener } = await import('../../net/fetch-listener.ts');
+  return fetchListener(
+    (converted, request, response) =>
+      new Promise((resolve) => handle(fromNode(converted, resolve, new NodeConnection(request, response)))),
+  );
 }
 
 /** The node's thread. */
@@ -118,24 +128,43 @@ export class Handlers {
     owns: (path: string) => boolean,
     serve: (incoming: Incoming, path: string) => Promise<void>,
   ): HttpHandler {
-    const handle = (incoming: Incoming, next = (): void => send(incoming, NOT_FOUND)): void => {
-      const path = incoming.head.path.slice(prefix.length) || '/';
-      if (!incoming.head.path.startsWith(prefix) || !owns(path)) next();
+    const ownPath = (wholePath: string): string | null => {
+      const path = wholePath.slice(prefix.length) || '/';
+      return wholePath.startsWith(prefix) && owns(path) ? path : null;
+    };
+    const failed = (cause: unknown): void =>
+      this.#raiseAlarm(FAILED_REQUEST, 'an HTTP request could not be checked', {
+        key: 'check',
+        cause,
+        forMillis: SHOWN_MILLIS,
+      });
+    const handle = (incoming: Incoming): void => {
+      const path = ownPath(incoming.head.path);
+      if (path === null) send(incoming, NOT_FOUND);
       else
         serve(incoming, path).catch((cause: unknown) => {
-          this.#raiseAlarm(FAILED_REQUEST, 'an HTTP request could not be checked', {
-            key: 'check',
-            cause,
-            forMillis: SHOWN_MILLIS,
-          });
+          failed(cause);
           send(incoming, FAILED);
         });
     };
-    return Object.assign(
-      (request: IncomingMessage, response: ServerResponse, next?: () => void) =>
-        handle(fromNode(request, response), next),
-      { fetch: (request: Request) => new Promise<Response>((resolve) => handle(fromFetch(request, resolve))) },
-    );
+    let loading: ReturnType<typeof nodeListener> | undefined;
+    const handleNode = (request: IncomingMessage, response: ServerResponse, next?: () => void): void => {
+      const [path = ''] = (request.url ?? '').split('?', 1);
+      if (next !== undefined && ownPath(path) === null) {
+        next();
+        return;
+      }
+      loading ??= nodeListener(handle);
+      loading
+        .then((listener) => listener(request, response))
+        .catch((cause: unknown) => {
+          failed(cause);
+          response.destroy();
+        });
+    };
+    return Object.assign(handleNode, {
+      fetch: (request: Request) => new Promise<Response>((resolve) => handle(fromFetch(request, resolve))),
+    });
   }
 
   /** A node that does not answer must not cost the application its own metrics. */

@@ -1,5 +1,5 @@
 /** A port for the admin pages. With TLS, only the probes need no certificate. */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { addressOf, isLoopback, splitAddress } from '../../net/address.ts';
@@ -60,13 +60,15 @@ function isOwnName({ socket, headers: { host = '' } }: IncomingMessage, options:
 
 const normalName = (name: string): string => name.toLowerCase().replace(/\.$/, '');
 
-function reply(response: ServerResponse, { code, body, headers }: Page, withBody: boolean): void {
-  response.writeHead(code, {
-    ...headers,
-    'content-length': Buffer.byteLength(body),
-    connection: 'close', // one answer a connection: whoever sends the next request slowly would keep a place
+function responseOf({ code, body, headers }: Page, method: string): Response {
+  return new Response(method === 'HEAD' ? null : body, {
+    status: code,
+    headers: {
+      ...headers,
+      'content-length': String(Buffer.byteLength(body)),
+      connection: 'close', // one answer a connection: whoever sends the next request slowly would keep a place
+    },
   });
-  response.end(withBody ? body : undefined);
 }
 
 /** Start the admin server. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in. */
@@ -75,14 +77,16 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const security = isLoopback(host) ? LOOPBACK_ONLY : (options.security ?? LOOPBACK_ONLY);
   checkHost(host, 'the admin server', security);
   const unauthenticated = new WeakSet<Socket>();
-  const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, (request, response) => {
-    port.admit(request.socket);
+  const { fetchListener } = await import('../../net/fetch-listener.ts');
+  const listener = fetchListener(async ({ method }, request) => {
+    const { socket } = request;
+    port.admit(socket);
     request.resume();
-    void answer(request, options, unauthenticated.has(request.socket)).then((found) => {
-      reply(response, found, request.method !== 'HEAD');
-      port.dismiss(request.socket); // a caller that never reads its answer would keep its place
-    });
+    const page = await answer(request, options, unauthenticated.has(socket));
+    port.dismiss(socket); // a caller that never reads its answer would keep its place
+    return responseOf(page, method);
   });
+  const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, listener);
   const port = await openPort({
     host,
     port: options.port,

@@ -1,4 +1,7 @@
-/** One request of `node:http`, at a port or in an application's server. */
+/**
+ * One request at the HTTP port, when `node:http` serves it. The port makes no `Request` and no `Response`, because converting to
+ * them costs more than all the rest of an append (decision 0130).
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ResponseHeaders } from './exchange.ts';
@@ -22,7 +25,6 @@ export class NodeResponder implements Responder {
 
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
     const response = this.#response;
-    if (response.headersSent) return; // by a middleware with a timeout
     if (isLast) response.shouldKeepAlive = false;
     if (body === null) response.writeHead(status, headers).end();
     else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
