@@ -2,7 +2,10 @@
 import { setEnvironmentData, workerData } from 'node:worker_threads';
 import { shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
+import type { Bundle } from '../node/machine/code.ts';
+import { MachineHost, type MachineOptions } from '../node/machine/host.ts';
 import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
+import { CodeLibrary } from '../node/machine/programs/library.ts';
 import { Callee } from './callee.ts';
 import { packError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
@@ -23,6 +26,7 @@ const end = (): void => void systemClock.soon(() => process.exit());
 async function start(): Promise<Servers> {
   if (source === null) return startServers(settings, { log });
   const { bundle, module, ...machine } = source;
+  if (bundle !== undefined) await checkSettings({ ...machine, module: new URL(module) }, bundle);
   const mayDeploy = machine.version === undefined && restartsAlone(settings);
   const servers = await startServers(
     { ...settings, machine: { ...machine, module: new URL(module) } },
@@ -30,6 +34,17 @@ async function start(): Promise<Servers> {
   );
   if (mayDeploy) await ownCodeRuns(servers);
   return servers;
+}
+
+/**
+ * The worker loads its state machine only when it has found its peers, and `startNode` does not wait for those. To refuse wrong or
+ * missing settings at the start, the machine is loaded once beforehand. Code that never names settings is spared that.
+ */
+async function checkSettings(machine: MachineOptions, bundle: Bundle): Promise<void> {
+  if (bundle.settings === undefined && !/\bsettings\b/.test(bundle.text)) return;
+  const library = await CodeLibrary.open({ ...machine, bundle });
+  const host = await MachineHost.start({ ...machine, library, isCopy: true });
+  await host.stop();
 }
 
 function serve(servers: Servers): void {

@@ -27,6 +27,7 @@ export const SINCE: {
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
   readonly restoreMarks: number;
+  /** Also of the settings in a swap, which always follow a query. */
   readonly previews: number;
 } = {
   frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releasePacks: 19, keepSettings: 19 },

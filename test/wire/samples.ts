@@ -391,6 +391,12 @@ export const SAMPLES: readonly Sample[] = [
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
   sample<ClientRequest>({ ...REQUESTS.swap, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'swap-preview'),
+  sample<ClientRequest>(
+    { ...REQUESTS.swap, query: Buffer.alloc(0), settings: Buffer.from('{"a":1}') },
+    encodeRequest,
+    decodeRequest,
+    'swap-settings',
+  ),
   sample<ClientReply>(
     { ...REPLIES.swapped, preview: { before: Buffer.from('old'), after: null, refusal: 'no' } },
     encodeReply,

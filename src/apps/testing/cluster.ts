@@ -83,7 +83,6 @@ export interface TestCluster<Of extends Machine = Machine> {
    * Restarts one worker after the other with new code or new settings, and resolves when they serve, with a client of their type.
    * Without `settings`, those that are in force stay.
    * @example const seats = await cluster.deploy(version2);
-   * @example await cluster.deploy(shop, { settings: { priceCents: 700 } });
    * @throws CHANGE_REFUSED if it does not take over the state, as when a migration throws. The old code then serves on.
    * Also BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if the module cannot be loaded; NO_LEADER after a minute.
    */

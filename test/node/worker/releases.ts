@@ -53,8 +53,8 @@ export async function startCluster(
     await rig.startScribe(number, await tlsOf('scribe', scribeId));
   }
   /** Stops the worker if it runs, and starts it with `module`. */
-  const start = async (number: number, module: URL): Promise<WorkerNode> =>
-    await rig.startWorker(`w${number}`, { ...(await tlsOf('worker', `w${number}`)), machine: { module } });
+  const start = async (number: number, module: URL, settings?: object): Promise<WorkerNode> =>
+    await rig.startWorker(`w${number}`, { ...(await tlsOf('worker', `w${number}`)), machine: { module, settings } });
   return { contacts: { ...rig.contacts, workers: [] }, file: rig.file, start, tlsOf };
 }
 

@@ -1,0 +1,20 @@
+/** A state machine whose every kind of function reads its settings. */
+import { defineMachine } from 'scriptorium/machine';
+import { z } from 'zod';
+
+export default defineMachine({
+  name: 'shop',
+  settings: z.object({ priceCents: z.number().int(), openingCents: z.number().default(0) }),
+  state: ({ settings }) => ({ totalCents: settings.openingCents }),
+  timers: (command) => ({
+    charge: command((state, _input, { settings }) => (state.totalCents += settings.priceCents)),
+  }),
+  commands: (command) => ({
+    buy: command((state, _input, { settings }) => (state.totalCents += settings.priceCents)),
+    buyLater: command((_state, _input, { after }) => after(1000, 'charge')),
+    share: command((state, _input, { settings }) => Number(BigInt(state.totalCents) / BigInt(settings.priceCents))),
+  }),
+  queries: (query) => ({
+    view: query((state, _input, { settings }) => ({ totalCents: state.totalCents, priceCents: settings.priceCents })),
+  }),
+});

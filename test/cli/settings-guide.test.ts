@@ -1,0 +1,44 @@
+/** The programs of docs/guides/settings.md compile against the package, and print what the guide says. */
+import assert from 'node:assert/strict';
+import { on, once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { before, test } from 'node:test';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { compile, programsIn, runProgram } from './document-programs.ts';
+import { firstLine, start, succeed } from './program.ts';
+
+const folder = temporaryDirectory();
+const [shop = '', node = '', tests = ''] = programsIn('docs/guides/settings.md');
+
+before(() => compile(folder, 7100, { shop, node, tests }));
+
+for (const [name, program] of Object.entries({ node, tests }))
+  test(`the program for ${name} prints what it promises`, async () => {
+    const promised = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line);
+    assert.deepEqual((await runProgram(folder, name)).trimEnd().split('\n'), promised);
+  });
+
+test('`dev` deploys the file of settings when it is saved', async (context) => {
+  const file = join(folder, 'prices.json');
+  writeFileSync(file, '{ "priceCents": 500 }');
+  const size = ['--scribe-count', '1', '--worker-count', '1', '--base-port', String(await reservePortBlock())];
+  const machine = ['--machine', join(folder, 'shop.ts'), '--machine-settings', file];
+  const dev = start('dev', '--dir', join(folder, 'dev'), ...machine, ...size);
+  const closed = once(dev, 'close');
+  context.after(() => dev.kill('SIGTERM') && closed);
+  const notes = on(createInterface({ input: dev.stderr! }), 'line');
+  const says = async (pattern: RegExp): Promise<void> => {
+    while (!pattern.test((await notes.next()).value[0]));
+  };
+  const buy = async () => (await succeed('call', 'buy', '1', '--cluster', join(folder, 'dev', 'cluster.json'))).trim();
+  await firstLine(dev);
+  assert.equal(await buy(), '500');
+  writeFileSync(file, '{ "priceCents": 0 }');
+  await says(/the old code goes on serving: .*refuses its settings: priceCents/);
+  writeFileSync(file, '{ "priceCents": 700 }');
+  await says(/serves as it is saved/);
+  assert.equal(await buy(), '1200');
+});

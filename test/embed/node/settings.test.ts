@@ -1,0 +1,64 @@
+/** The option `settings` of `startNode`. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLogger as logger } from '../../../src/base/log.ts';
+import { startNode } from '../../../src/index.ts';
+import { NAMED_LOGS } from '../../../src/logs.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import shop from '../../apps/typed/settings/shop.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { LONG_DEADLINE } from './rig.ts';
+import tally from './tally.ts';
+
+const SHOP = new URL('../../apps/typed/settings/shop.js', import.meta.url);
+const secret = '4f1c9a7be2d05836'.repeat(4);
+
+test('a node whose peers are absent refuses at its start', async (context) => {
+  const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const directory = join(temporaryDirectory(), 'data');
+  const place = { directory, address: peers[0], peers, secret, logger };
+  const refuses = (what: string, message: RegExp, start: () => Promise<{ stop(): Promise<void> }>) =>
+    context.test(what, async () => {
+      await assert.rejects(
+        start().then((node) => node.stop()),
+        { code: 'BAD_OPTION', message },
+      );
+      assert.equal(existsSync(directory), false);
+    });
+
+  await refuses('missing settings', /shop needs settings, and none were given: priceCents/, () =>
+    // @ts-expect-error: the settings are missing
+    startNode({ ...place, machine: shop }),
+  );
+  await refuses('a wrong value', /shop refuses its settings: priceCents/, () =>
+    // @ts-expect-error: the price is a number
+    startNode({ ...place, machine: shop, settings: { priceCents: '5' } }),
+  );
+  await refuses('a wrong value for a machine that is given by its URL', /shop refuses its settings: priceCents/, () =>
+    startNode({ ...place, machine: SHOP, settings: { priceCents: '5' } }),
+  );
+  await refuses('settings for a machine without a schema', /takes no settings/, () =>
+    // @ts-expect-error: it takes none
+    startNode({ ...place, machine: tally, settings: { priceCents: 5 } }),
+  );
+  await refuses('settings for named logs', /takes no settings/, () =>
+    startNode({ ...place, machine: NAMED_LOGS, settings: { priceCents: 5 } }),
+  );
+  await refuses("settings that hold the cluster's secret", /they have the secret/, () =>
+    startNode({ ...place, machine: SHOP, settings: { priceCents: 5, secret } }),
+  );
+});
+
+test('a restart with the same settings in another order is no deploy', async () => {
+  const directory = temporaryDirectory();
+  const codeWith = async (settings: { priceCents: number; openingCents: number }) => {
+    await using node = await startNode({ directory, machine: shop, settings, logger });
+    await node.commands.buy(undefined, LONG_DEADLINE);
+    const { code, startedCode } = (await node.status()).worker!;
+    return [code, startedCode];
+  };
+  const [code] = await codeWith({ priceCents: 5, openingCents: 1 });
+  assert.deepEqual(await codeWith({ openingCents: 1, priceCents: 5 }), [code, code]);
+});
