@@ -44,7 +44,7 @@ export const ARCHIVE = nested(checkArchive);
 const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, packing: OBJECT });
 
 /** What this package may give to a worker, which is more than a program can. */
-export type LaunchOptions = WorkerSettings & Pick<WorkerNodeOptions, 'archive' | 'packing'>;
+export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
 
 /** @internal For a worker that starts only once its peers answer: rejects now with the BAD_OPTION that would come then. */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
