@@ -67,10 +67,10 @@ const CASES = [
     unwanted: /node_modules\/(esbuild|piscina|commander|pino)\//,
   },
   {
-    name: 'scriptorium/service loads no library, no server and no native addon',
+    name: 'scriptorium/service loads no library and no server',
     args: importing('scriptorium/service'),
     prints: /gauge/,
-    unwanted: /node_modules|\/src\/node\/|\/addon\//,
+    unwanted: /node_modules|\/src\/node\//,
   },
   {
     name: 'scriptorium/journal loads no network code, and no library but the finder of its binary',

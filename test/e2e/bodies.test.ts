@@ -59,7 +59,7 @@ const sizesIn = (directory: string, pattern: RegExp): number[] =>
     ),
   );
 
-test('the bodies of commands outlast its log and all servers, and go when they are deleted', async (context) => {
+test('the bodies of commands outlast the log and all servers, and go when they are deleted', async (context) => {
   const rig = await startRig(context, { scribes: 2 });
   const start = (id: string) => rig.startWorker(id, { machine: DOCUMENTS, services: { documents: documentService } });
   const workers = [await start('w1'), await start('w2')];
