@@ -41,6 +41,10 @@ const KEPT_APART = [
 const RIG = '^src/apps/testing/(rig|servers)\\.ts$';
 const RIG_IMPORTS = ['^src/ops/operator/files/cluster-file\\.ts$', '^src/start-worker\\.ts$'];
 
+/** An application reaches the servers only through these: the contracts that it implements, and the type of a running worker. */
+const SERVERS = '^src/(core|node)/(scribe|worker)/';
+const SERVER_CONTRACTS = '^src/node/worker/(service|built-in-service|engine|node)\\.ts$';
+
 const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
 const DECLARED_PACKAGES = Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta });
 
@@ -107,6 +111,12 @@ const rules = [
     comment: 'An application imports only the kernel and other applications.',
     from: { path: inFolder('apps'), pathNot: RIG },
     to: { path: CLOSED_TO_APPLICATIONS },
+  },
+  {
+    name: 'application-outside-servers',
+    comment: 'An application uses a worker through its contracts, and never imports the parts of a worker or a scribe.',
+    from: { path: inFolder('apps'), pathNot: RIG },
+    to: { path: SERVERS, pathNot: SERVER_CONTRACTS },
   },
   {
     name: 'rig-on-kernel',

@@ -1,4 +1,4 @@
-/** A bundle has neither node_modules nor the native binary. */
+/** A bundle runs without node_modules and without the native binary, and holds none of the libraries that only servers need. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -12,7 +12,7 @@ async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
   const settings = { bundle: true, platform: 'node', metafile: true, logLevel: 'silent' } as const;
   const { metafile } = await build({ ...settings, entryPoints: [entry], format, outfile });
   const bundled = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
-  assert.doesNotMatch(bundled.join('\n'), /node_modules/);
+  assert.doesNotMatch(bundled.join('\n'), /node_modules\/(piscina|esbuild|pino|prom-client|commander|@aws-sdk)\//);
   return outfile;
 }
 

@@ -80,11 +80,7 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
   }
 }
 
-/**
- * A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level.
- * @example const body = await asCommonJs(await bundleModule(new URL('./machine.js', import.meta.url)));
- * @throws Never.
- */
+/** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
 export async function asCommonJs({ text }: Bundle): Promise<string | null> {
   const esbuild = privateEsbuild();
   try {

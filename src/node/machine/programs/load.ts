@@ -15,7 +15,6 @@ let loads = 0;
 /**
  * Returns the state machine that is exported by a new instance of a bundle. It replaces globals, so call it in a thread of its own.
  * `home`: URL of the module, from where native packages are looked for.
- * @example const home = new URL('./machine.js', import.meta.url); await loadProgram(await bundleModule(home), home.href);
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string): Promise<unknown> {
