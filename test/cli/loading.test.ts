@@ -67,10 +67,10 @@ const CASES = [
     unwanted: /node_modules\/(esbuild|piscina|commander|pino)\//,
   },
   {
-    name: 'scriptorium/service loads no library and no server',
+    name: 'scriptorium/service loads no library, no server and no native addon',
     args: importing('scriptorium/service'),
     prints: /gauge/,
-    unwanted: /node_modules|\/src\/node\//,
+    unwanted: /node_modules|\/src\/node\/|\/addon\//,
   },
   {
     name: 'scriptorium/journal loads no network code, and no library but the finder of its binary',

@@ -11,8 +11,8 @@ import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base
 import { checkArgument, type Rule } from '../../base/options.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Index } from '../../core/types.ts';
+import { METRICS, OWN_STATUS } from '../../net/status/service-checks.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
-import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { PackCatalog } from '../../wire/pack.ts';
 import type { BuiltInContext, BuiltInService, BuiltInServiceFactory, LazyService } from './built-in-service.ts';

@@ -5,7 +5,8 @@
  */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { isScribe } from '../../../net/rpc/status-queries.ts';
-import { alarmsOf, type Health } from '../../../net/status/services.ts';
+import { alarmsOf } from '../../../net/status/service-checks.ts';
+import type { Health } from '../../../net/status/services.ts';
 import { checkDisks } from './disks.ts';
 import { about, type Facts, leaderIn, serversIn } from './facts.ts';
 import { checkHosts } from './hosts.ts';

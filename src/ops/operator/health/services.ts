@@ -1,7 +1,8 @@
 /** Gathers the texts of the workers' services. It knows no service. */
 
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
-import { type ServiceStatus, servicesOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
+import { servicesOf } from '../../../net/status/service-checks.ts';
+import { type ServiceStatus, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 
 /** The texts may have control characters, and quote users' data. */
