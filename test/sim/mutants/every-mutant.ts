@@ -1,7 +1,7 @@
 /** All the bugs that are put into the core and the machines around it, each to be caught. */
 
 import { seedsOf } from '../run.ts';
-import { runDeposedReader, type Way } from '../scenarios/deposed-reader.ts';
+import { runDeposedReader, type Variant } from '../scenarios/deposed-reader.ts';
 import { PAUSE_MUTANTS } from '../scenarios/pauses.ts';
 import { RESTORED_MUTANTS } from '../scenarios/restored.ts';
 import { MOVE_MUTANTS } from './members-mutants.ts';
@@ -103,12 +103,12 @@ const leaseMutant = (rule: string, name: string, patch: Patch): Mutant => ({
   run,
 });
 
-const sceneMutant = (rule: string, name: string, way: Way, patches: readonly Patch[]): Mutant => ({
+const sceneMutant = (rule: string, name: string, variant: Variant, patches: readonly Patch[]): Mutant => ({
   name,
   rule,
   caughtBy: 'stale-read',
   patches,
-  run: (seed, cores) => runDeposedReader(seed, cores, way),
+  run: (seed, cores) => runDeposedReader(seed, cores, variant),
 });
 
 /** Bugs of lease reads (R9, R10, R22), and a clock that differs by more than is allowed: all must show as a stale read. */

@@ -9,7 +9,7 @@ import type { WorkerHost } from '../worker-host.ts';
 import type { World } from '../world.ts';
 
 export const VARIANTS = ['connections-close', 'scribes-restart', 'answers-late'] as const;
-export type Way = (typeof VARIANTS)[number];
+export type Variant = (typeof VARIANTS)[number];
 
 const LEASE_MILLIS = 150;
 /** How late the answers are: later than a heartbeat, and before the lease that they are for is over. */
@@ -27,15 +27,15 @@ export interface Reads {
   readonly writesBeside: number;
 }
 
-export const runDeposedReader = (seed: number, cores: Cores, way: Way): Scene<Reads | null> =>
-  playScene(seed, cores, adapt, (world) => play(world, way));
+export const runDeposedReader = (seed: number, cores: Cores, variant: Variant): Scene<Reads | null> =>
+  playScene(seed, cores, adapt, (world) => play(world, variant));
 
-function play(world: World, way: Way): Reads | null {
+function play(world: World, variant: Variant): Reads | null {
   world.startAll();
   pass(world, 1500);
   const old = world.leader;
   if (old === null) return null;
-  strand(world, old, way);
+  strand(world, old, variant);
   let onLease = 0;
   let writesBeside = 0;
   for (const end = world.schedule.now + 2 * LEASE_MILLIS; world.schedule.now < end; pass(world, 1)) {
@@ -59,7 +59,7 @@ function play(world: World, way: Way): Reads | null {
 }
 
 /** No route between it and anybody from here on. */
-function strand(world: World, old: WorkerHost, way: Way): void {
+function strand(world: World, old: WorkerHost, variant: Variant): void {
   const scribes = world.scribes.map(({ scribeId }) => scribeId);
   const workers = world.workers.map(({ workerId }) => workerId).filter((site) => site !== old.site);
   const cut = (sites: readonly string[]): void => {
@@ -72,7 +72,7 @@ function strand(world: World, old: WorkerHost, way: Way): void {
     for (const link of world.network.links)
       if (link.ends.some(({ site }) => site === old.site)) world.network.break(link, false);
   };
-  switch (way) {
+  switch (variant) {
     case 'connections-close':
       cut([...scribes, ...workers]);
       closeLinks();

@@ -12,9 +12,9 @@ import { runPauses } from './pauses.ts';
 const READER_SEEDS = 50;
 
 describe('a leader with a lease that is cut off', () => {
-  for (const way of VARIANTS) {
-    test(`R9 R10 R22: reads nothing stale where ${way}, in ${READER_SEEDS} seeds`, () => {
-      const outcomes = outcomesOf(READER_SEEDS, (seed) => runDeposedReader(seed, realCores, way));
+  for (const variant of VARIANTS) {
+    test(`R9 R10 R22: reads nothing stale where ${variant}, in ${READER_SEEDS} seeds`, () => {
+      const outcomes = outcomesOf(READER_SEEDS, (seed) => runDeposedReader(seed, realCores, variant));
       const reading = outcomes.filter((reads) => reads !== null && reads.onLease > 0).length;
       const beside = outcomes.filter((reads) => reads !== null && reads.writesBeside > 0).length;
       assert.ok(reading > READER_SEEDS / 2, `the old leader read in only ${reading} seeds`);

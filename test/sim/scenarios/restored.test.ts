@@ -3,19 +3,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realCores } from '../cores.ts';
 import { outcomesOf } from '../scene.ts';
-import { runRestored, VARIANTS, type Way } from './restored.ts';
+import { runRestored, VARIANTS, type Variant } from './restored.ts';
 import { runRolledBack } from './rolled-back.ts';
 
 const SEEDS = 100;
 
-const WHAT: Record<Way, string> = {
+const WHAT: Record<Variant, string> = {
   together: 'what a quorum lost comes back from whoever else has it, if they start together',
   late: 'a scribe that comes back knowing more than the leader stops it, and keeps what it knows until somebody has decided',
 };
 
-for (const way of VARIANTS)
-  test(`S40 R31: in ${SEEDS} seeds ${WHAT[way]}`, () => {
-    const losing = outcomesOf(SEEDS, (seed) => runRestored(seed, realCores, way)).filter((lost) => lost > 0).length;
+for (const variant of VARIANTS)
+  test(`S40 R31: in ${SEEDS} seeds ${WHAT[variant]}`, () => {
+    const losing = outcomesOf(SEEDS, (seed) => runRestored(seed, realCores, variant)).filter((lost) => lost > 0).length;
     assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
   });
 

@@ -14,16 +14,16 @@ import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
 export const VARIANTS = ['together', 'late'] as const;
-export type Way = (typeof VARIANTS)[number];
+export type Variant = (typeof VARIANTS)[number];
 
 /** For an election, a write, or word of what is missing. */
 const TIMEOUT_MILLIS = 3000;
 
 /** The outcome: entries that a quorum lost. */
-export const runRestored = (seed: number, cores: Cores, way: Way): Scene<number> => {
+export const runRestored = (seed: number, cores: Cores, variant: Variant): Scene<number> => {
   const scribes = 3 + 2 * (seed % 2);
   const adapt = calm({ workers: 3, scribes, clients: 4, thinkMillis: 3 }, { hearingMillis: 75 });
-  return playScene(seed, cores, adapt, (world) => new Restored(world).play(way));
+  return playScene(seed, cores, adapt, (world) => new Restored(world).play(variant));
 };
 
 class Restored {
@@ -44,7 +44,7 @@ class Restored {
     this.#newest = world.rules.ghost.tip;
   }
 
-  play(way: Way): number {
+  play(variant: Variant): number {
     const world = this.#world;
     this.#start(world.scribes);
     this.#restartWorkers();
@@ -62,7 +62,7 @@ class Restored {
     for (const site of world.workers) world.stopWorker(site, false);
     const newer = this.#lossy.map(({ disk }) => disk.image.copy());
     this.#putBack(this.#lossy, copies);
-    if (way === 'together') this.#loseNothing();
+    if (variant === 'together') this.#loseNothing();
     else {
       world.rules.foreswear();
       world.operations.forget();
@@ -177,10 +177,10 @@ class Restored {
   }
 }
 
-const mutant = (way: Way, rest: Omit<Mutant, 'run' | 'rule'> & { readonly rule?: string }): Mutant => ({
+const mutant = (variant: Variant, rest: Omit<Mutant, 'run' | 'rule'> & { readonly rule?: string }): Mutant => ({
   rule: 'R31',
   ...rest,
-  run: (seed, cores) => runRestored(seed, cores, way),
+  run: (seed, cores) => runRestored(seed, cores, variant),
 });
 
 export const RESTORED_MUTANTS: readonly Mutant[] = [
