@@ -5,7 +5,6 @@ const callbacksOf = new WeakMap<AbortSignal, Set<() => void>>();
 /**
  * Calls `callback` when `signal` is aborted from now on. Returns a function that cancels this.
  * @example const cancel = onAbort(signal, () => console.log('the caller is gone'));
- * @throws Never.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => {};

@@ -262,7 +262,6 @@ export class ScriptoriumError extends Error {
   /**
    * Makes an error like those of this package, for example for a test double of `LogService`.
    * @example throw new ScriptoriumError('NO_LEADER', 'no worker leads');
-   * @throws Never.
    */
   constructor(
     code: ErrorCode,
@@ -292,7 +291,6 @@ Object.defineProperty(ScriptoriumError, Symbol.hasInstance, {
 /**
  * Whether `value` is a ScriptoriumError. Recognizes it by `code`, even from another copy of this package.
  * @example if (isScriptoriumError(error) && error.outcome === 'unknown') console.log('read before you repeat it');
- * @throws Never.
  */
 export function isScriptoriumError(value: unknown): value is ScriptoriumError {
   // The codes of a `Refusal` are the user's own, and may well be FULL or CLOSED.

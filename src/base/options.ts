@@ -81,8 +81,7 @@ export function checkArgument(name: string, value: unknown, wanted: Rule): void 
 }
 
 /**
- * Makes the check of one kind of options. An option that is `undefined` counts as not given.
- * @throws Never; the check throws BAD_OPTION.
+ * Makes the check of one kind of options. An option that is `undefined` counts as not given. The check throws BAD_OPTION.
  */
 export function optionsCheck<Options>(byName: Rules<Options>): OptionsCheck {
   const known = new Map(Object.entries<Rule>(byName));

@@ -60,7 +60,6 @@ export interface NodeSettings
   readonly archive?: ArchiveOptions | undefined;
   /**
    * The ids of the earlier clusters in `archive`. Without them a new cluster does not begin empty, since all disks may have been lost.
-   * @defaultValue none
    */
   readonly startEmptyBeside?: readonly string[] | undefined;
   /**

@@ -56,10 +56,7 @@ export interface PortOptions {
    * @internal
    */
   connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
-  /**
-   * Called instead of closing a connection for which there is no place, if connections are plain.
-   * @defaultValue none
-   */
+  /** Called instead of closing a connection for which there is no place, if connections are plain. */
   full?(socket: Socket): void;
   /**
    * Called when a TLS handshake has failed, or has succeeded with an unfit certificate.
@@ -74,10 +71,7 @@ export interface PortOptions {
   refusal?(reason: string): string;
   /** @defaultValue none: nothing is logged */
   readonly log?: Logger;
-  /**
-   * Is told when there is no place for a connection. With `worker.alarms`, `check` then shows `full-port`.
-   * @defaultValue none
-   */
+  /** Is told when there is no place for a connection. With `worker.alarms`, `check` then shows `full-port`. */
   readonly alarms?: Pick<Alarms, 'raise'> | undefined;
 }
 

@@ -137,7 +137,6 @@ export class DurableLog extends Sublog {
   /**
    * Numbers of all logs in ascending order, including those whose entries were all dropped.
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
-   * @throws Never.
    */
   sublogs(): number[] {
     return visibleLogs(this.#journal.sublogs());
@@ -146,7 +145,6 @@ export class DurableLog extends Sublog {
   /**
    * Counts since the directory was opened, for all of its logs together.
    * @example const { syncs, pendingBytes } = log.stats();
-   * @throws Never.
    */
   stats(): DurableLogStats {
     return { ...this.#journal.stats(), pendingBytes: this.#commit.pendingBytes };

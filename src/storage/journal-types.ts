@@ -111,22 +111,15 @@ export interface DurableLogOptions extends WriteOptions {
    * @defaultValue 4 MiB per second
    */
   readonly scrubBytesPerSecond?: number;
-  /**
-   * Called once for each damaged batch that a read or the background check finds.
-   * @defaultValue none
-   */
+  /** Called once for each damaged batch that a read or the background check finds. */
   readonly onDamage?: (range: DamagedRange) => void;
   /**
    * Called with an error when there is no room for another segment file, and with null when there is room again. The
    * error is NO_SPACE, or RESOURCE_EXHAUSTED if no file can be opened. Appends still work until the last segment is
    * almost full. On a copy-on-write file system, the error can also mean that there is no room for a block.
-   * @defaultValue none
    */
   readonly onSpace?: (shortage: ScriptoriumError | null) => void;
-  /**
-   * Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process.
-   * @defaultValue none
-   */
+  /** Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process. */
   readonly onWaiting?: (reason: string) => void;
 }
 

@@ -51,7 +51,6 @@ export class ReadOnlyLog extends LogReader {
   /**
    * Numbers of all logs in the directory, in ascending order.
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
-   * @throws Never.
    */
   sublogs(): number[] {
     return visibleLogs(this.#numbers);
@@ -60,7 +59,6 @@ export class ReadOnlyLog extends LogReader {
   /**
    * Frees the memory of the index. Later reads reject with CLOSED.
    * @example await log.close();
-   * @throws Never.
    */
   async close(): Promise<void> {
     this.#view.close();

@@ -37,10 +37,7 @@ export interface AppendOptions extends ValueOptions {
    * @defaultValue any index
    */
   readonly at?: number;
-  /**
-   * An abort ends the wait with the error ABORTED. The entry may still become durable.
-   * @defaultValue none
-   */
+  /** An abort ends the wait with the error ABORTED. The entry may still become durable. */
   readonly signal?: AbortSignal;
 }
 
@@ -61,10 +58,7 @@ export interface FollowOptions {
    * @defaultValue `firstIndex`
    */
   readonly from?: number;
-  /**
-   * Ends the iteration, without an error.
-   * @defaultValue none
-   */
+  /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
 }
 

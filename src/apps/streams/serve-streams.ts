@@ -29,7 +29,6 @@ export interface StreamsPort {
   /**
    * Stops listening, and answers the requests in flight for at most 5 s.
    * @example await streams.close();
-   * @throws Never.
    */
   close(): Promise<void>;
 }

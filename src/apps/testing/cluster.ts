@@ -29,10 +29,7 @@ export interface TestClusterOptions<Of extends Machine = Machine> {
    * @defaultValue `{}`
    */
   readonly settings?: SettingsOf<Of>;
-  /**
-   * Your own services by their names, as for `startWorker`.
-   * @defaultValue none
-   */
+  /** Your own services by their names, as for `startWorker`. */
   readonly services?: Readonly<Record<string, ServiceFactory>>;
   /**
    * Receives what the servers log, such as errors that commands throw. `console` fits.
@@ -93,7 +90,6 @@ export interface TestCluster<Of extends Machine = Machine> {
   /**
    * Ends the client and all servers, and removes their directory. It may be called again.
    * @example after(() => cluster.close());
-   * @throws Never.
    */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

@@ -68,10 +68,7 @@ export interface AlarmOptions {
    * @defaultValue the empty string
    */
   readonly key?: string;
-  /**
-   * An error or a text, which becomes `Alarm.detail`.
-   * @defaultValue none
-   */
+  /** An error or a text, which becomes `Alarm.detail`. */
   readonly cause?: unknown;
   /**
    * For an event that no later success disproves: the alarm ends so many milliseconds after it was last raised.

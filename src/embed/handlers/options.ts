@@ -23,7 +23,6 @@ export interface HandlerOptions {
   /**
    * The path above the handler's own, such as `/admin`, if the server leaves it in the URL. `use` of Express and `mount` of Hono
    * remove it themselves.
-   * @defaultValue none
    */
   readonly prefix?: string;
 }
@@ -45,10 +44,7 @@ export type StreamAccess = readonly string[] | ((name: string, request: HttpRequ
 export interface StreamsHandlerOptions extends HandlerOptions {
   /** Which streams may be read, or be the source of a fork. A live read is checked only when it begins. */
   readonly read: StreamAccess;
-  /**
-   * Which streams may be created, appended to, closed, trimmed and deleted.
-   * @defaultValue none
-   */
+  /** Which streams may be created, appended to, closed, trimmed and deleted. Without it, none may. */
   readonly write?: StreamAccess;
 }
 

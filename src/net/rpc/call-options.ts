@@ -8,10 +8,7 @@ export interface CallOptions {
    * @defaultValue 5000 ms
    */
   readonly deadlineMillis?: number;
-  /**
-   * Signal to stop waiting. A command that was already sent may still take effect (ABORTED, outcome `unknown`).
-   * @defaultValue none
-   */
+  /** Signal to stop waiting. A command that was already sent may still take effect (ABORTED, outcome `unknown`). */
   readonly signal?: AbortSignal;
 }
 

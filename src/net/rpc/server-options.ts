@@ -16,10 +16,7 @@ export interface ServerOptions {
    * @defaultValue `host` and `port`
    */
   readonly advertise?: string | undefined;
-  /**
-   * Label of the servers that can fail together with this one, such as a rack: letters, digits, `.`, `_`, `-`.
-   * @defaultValue none
-   */
+  /** Label of the servers that can fail together with this one, such as a rack: letters, digits, `.`, `_`, `-`. */
   readonly zone?: string | undefined;
   /**
    * Directory with this server's `tls.key`, `tls.crt` and `ca.crt`, as `scriptorium certificate` makes it.

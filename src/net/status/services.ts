@@ -68,7 +68,6 @@ export interface ServiceMetric {
 /**
  * A metric whose value may rise and fall. `value`: a number, or samples with labels; none if it is not known now.
  * @example const metrics = () => [gauge('mail_waiting', 'Mails that are not sent yet.', 12)];
- * @throws Never.
  */
 export function gauge(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
   return { name, type: 'gauge', help, samples: typeof value === 'number' ? [{ value }] : value };
@@ -77,7 +76,6 @@ export function gauge(name: string, help: string, value: number | readonly Metri
 /**
  * A metric whose value only rises, until the service starts again. `value`: a number, or samples with labels.
  * @example const metrics = () => [counter('mail_sent_total', 'Mails that were sent.', 340)];
- * @throws Never.
  */
 export function counter(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
   return { ...gauge(name, help, value), type: 'counter' };
@@ -108,7 +106,6 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
 /**
  * The figures that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
  * @example const count = figuresOf<{ count: number }>(worker.status(), 'logs')?.count;
- * @throws Never.
  */
 export function figuresOf<Figures>(status: ServicesStatus | null | undefined, name: string): Figures | undefined {
   const figures = TOP_LEVEL_FIGURES.includes(name)

@@ -71,7 +71,6 @@ export interface ClientOptions {
   /**
    * Instead of `tls`: the `secret` of the nodes, from which the client makes its own certificate. Its holder can do everything, so
    * give a program that you trust less a certificate from `scriptorium certificate from-secret`.
-   * @defaultValue none
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
@@ -289,7 +288,6 @@ export class Client implements LogService {
   /**
    * Closes the connections. Open calls reject with CLOSED; a command that was sent may still take effect.
    * @example await client.close();
-   * @throws Never.
    */
   async close(): Promise<void> {
     this.#closed = true;

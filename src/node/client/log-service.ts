@@ -9,7 +9,6 @@ export interface BodyOptions extends ProposeOptions {
   /**
    * How named logs send large records: 1 byte to 17 MiB that are stored on the scribes beside the command, and that the state
    * machine never sees. Pass it on if you wrap a `LogService`. A state machine of your own takes none: the call gets BAD_OPTION.
-   * @defaultValue none
    */
   readonly body?: Uint8Array;
 }

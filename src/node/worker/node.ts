@@ -341,7 +341,6 @@ export class WorkerNode implements LogService {
   /**
    * Why this worker cannot serve now, such as a missing leader or quorum; null if it can. For a readiness probe.
    * @example const httpStatus = worker.whyNotReady() === null ? 200 : 503;
-   * @throws Never.
    */
   whyNotReady(): string | null {
     return this.#readiness.whyNot();
@@ -391,7 +390,6 @@ export class WorkerNode implements LogService {
   /**
    * What `scriptorium status --json` shows of this worker.
    * @example const { role, appliedIndex } = worker.status();
-   * @throws Never.
    */
   status(): WorkerStatus {
     return statusOf(this.#incarnationOptions(), this.#current);
@@ -401,7 +399,6 @@ export class WorkerNode implements LogService {
    * Lets the services flush, and refuses calls with CLOSED from then on. Transfers leadership and stops. If no worker on the same
    * version of Node.js takes over, it first takes a snapshot of your state machine, for up to 25 s. The port is free when this resolves.
    * @example await worker.stop();
-   * @throws Never.
    */
   stop(): Promise<void> {
     this.#proposer.flush();
@@ -412,7 +409,6 @@ export class WorkerNode implements LogService {
   /**
    * For tests of a failover: stops without transferring leadership, as a crash would. The port is free when this resolves.
    * @example await worker.kill();
-   * @throws Never.
    */
   kill(): Promise<void> {
     this.#stopping ??= this.#stop(false);

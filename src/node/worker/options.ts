@@ -55,7 +55,6 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   /**
    * Your own services by their names (a letter, then up to 63 letters, digits or `-`), the same on all workers. They all run, and
    * are offered queries in this order. See `scriptorium/service`.
-   * @defaultValue none
    */
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
@@ -93,15 +92,9 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * @defaultValue 0 ms
    */
   readonly leaseMillis?: number;
-  /**
-   * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there.
-   * @defaultValue none
-   */
+  /** Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there. */
   readonly leaderZone?: string | undefined;
-  /**
-   * Blank scribes, as `host:port`. While this worker leads, one of them replaces a dead scribe, if all others are well.
-   * @defaultValue none
-   */
+  /** Blank scribes, as `host:port`. While this worker leads, one of them replaces a dead scribe, if all others are well. */
   readonly spares?: readonly string[] | undefined;
   /**
    * Milliseconds for which a scribe must be dead before a spare replaces it: at least 5000.

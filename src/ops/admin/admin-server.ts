@@ -25,7 +25,6 @@ export interface AdminServer {
   /**
    * Stops listening. The port is free when this resolves.
    * @example await admin.close();
-   * @throws Never.
    */
   close(): Promise<void>;
 }

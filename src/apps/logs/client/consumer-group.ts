@@ -55,10 +55,7 @@ export interface GroupOptions {
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
-  /**
-   * Name of the log that gets each exhausted record once, and takes no other appends. See `deadLetters`.
-   * @defaultValue none
-   */
+  /** Name of the log that gets each exhausted record once, and takes no other appends. See `deadLetters`. */
   readonly deadLetter?: string;
   /**
    * Where a new group begins: an index, or `'end'` for what is appended from then on. A group that exists goes on.
@@ -74,10 +71,7 @@ export interface ConsumeOptions {
    * @defaultValue 1
    */
   readonly max?: number;
-  /**
-   * Ends the waiting, without an error.
-   * @defaultValue none
-   */
+  /** Ends the waiting, without an error. */
   readonly signal?: AbortSignal;
 }
 

@@ -43,7 +43,6 @@ export interface FenceOptions {
   /**
    * The last record that the caller has seen, of this log unless it names another. Rejects with LOG_DELETED if a restore has lost
    * that record or its log was deleted, since an index or a cursor's position then means another record. A trim does no harm.
-   * @defaultValue none
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -59,7 +58,6 @@ export interface AppendOptions extends FenceOptions {
   /**
    * A cursor to set in the same step: both take effect, or neither. Rejects with CURSOR_MOVED unless the cursor is at
    * `from`, or without `from`, unless it moves forward.
-   * @defaultValue none
    */
   readonly cursor?: CursorMove;
 }
@@ -74,7 +72,6 @@ export interface ReadOptions {
   /**
    * In place of `from`: the last record that was handled, or its `logId` and `index`. Unlike an index, that is refused with
    * LOG_DELETED if a restore has lost the record or its log was deleted. So keep this to go on in another process.
-   * @defaultValue none
    */
   readonly after?: RecordPlace | undefined;
   /**
@@ -91,10 +88,7 @@ export interface ReadOptions {
 
 /** Options of `follow`. */
 export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'since'> {
-  /**
-   * Ends the iteration, without an error.
-   * @defaultValue none
-   */
+  /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
 }
 

@@ -20,10 +20,7 @@ export interface PrefixFollowOptions {
    * @defaultValue `''`
    */
   readonly prefix?: string;
-  /**
-   * The last record that was handled in each log. Other logs are read from their oldest record.
-   * @defaultValue none
-   */
+  /** The last record that was handled in each log. Other logs are read from their oldest record. */
   readonly after?: Iterable<RecordId>;
   /**
    * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
@@ -35,10 +32,7 @@ export interface PrefixFollowOptions {
    * @defaultValue none: the error is thrown
    */
   readonly onGap?: (log: string, error: ScriptoriumError) => void;
-  /**
-   * Ends the iteration, without an error.
-   * @defaultValue none
-   */
+  /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
 }
 

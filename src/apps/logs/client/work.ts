@@ -26,10 +26,7 @@ export interface WorkOptions<Value = Uint8Array> {
    * @defaultValue a warning of the process
    */
   readonly onError?: (error: unknown, message: Message<Value>) => unknown;
-  /**
-   * Stops the work: no further handler begins, and those that run are awaited and acknowledged.
-   * @defaultValue none
-   */
+  /** Stops the work: no further handler begins, and those that run are awaited and acknowledged. */
   readonly signal?: AbortSignal;
 }
 

@@ -24,17 +24,13 @@ export interface CommandOptions extends ProposeOptions {
   /**
    * 1 to 255 bytes of text. Of all calls with this key, from whichever process, one takes effect, and the others get
    * its outcome. So a call whose outcome is `unknown` can simply be repeated.
-   * @defaultValue none
    */
   readonly idempotencyKey?: string | undefined;
 }
 
 /** Options of a watched query. */
 export interface WatchOptions {
-  /**
-   * Ends the iteration, without an error.
-   * @defaultValue none
-   */
+  /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
 }
 

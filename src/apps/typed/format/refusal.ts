@@ -40,7 +40,6 @@ Object.defineProperty(Refusal, Symbol.hasInstance, {
 
 /**
  * Whether `error` is a refusal of the state machine, and has this `code` if one is given.
- * @throws Never.
  * @example
  * if (isRefusal(error, 'TAKEN')) console.log(error.data);
  */

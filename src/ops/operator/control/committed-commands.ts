@@ -84,10 +84,7 @@ export interface CommittedOptions {
    * @defaultValue none: the archive is not encrypted
    */
   readonly archiveKeyFile?: string | undefined;
-  /**
-   * Ends the iteration, without an error.
-   * @defaultValue none
-   */
+  /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
 }
 
