@@ -1,28 +1,69 @@
-/** A map with a million keys that recovers from checkpoint and log: `node dist/examples/durable-map.js ./map`, twice. */
+/**
+ * A map with a million keys that survives a crash. Every change is appended to a log before it is applied. Now and then the
+ * whole map is saved to a checkpoint, so that a restart reads the checkpoint and only the log after it.
+ *
+ * Run `node dist/examples/durable-map.js ./map` twice: the first run fills the map, and the second recovers it.
+ */
 import { DurableLog } from 'scriptorium/journal';
 
-type Pairs = [key: string, value: number][];
-const encode = (pairs: Pairs): Uint8Array => Buffer.from(JSON.stringify(pairs));
+const KEYS = 1_000_000;
+const PAIRS_PER_RECORD = 1000;
+const RECORDS_PER_CHECKPOINT = 400;
+
+type Pair = [key: string, value: number];
+
 const map = new Map<string, number>();
+
+function encode(pairs: Pair[]): Uint8Array {
+  return Buffer.from(JSON.stringify(pairs));
+}
+
+/** Records of the log and pieces of a checkpoint have the same format, so this applies both. */
 function apply(bytes: Uint8Array): void {
-  for (const [key, value] of JSON.parse(Buffer.from(bytes).toString()) as Pairs) map.set(key, value);
-}
-function* inPieces(pairs: Pairs): Generator<Uint8Array> {
-  for (let at = 0; at < pairs.length; at += 1000) yield encode(pairs.slice(at, at + 1000));
+  const pairs: Pair[] = JSON.parse(Buffer.from(bytes).toString());
+  for (const [key, value] of pairs) {
+    map.set(key, value);
+  }
 }
 
-await using log = await DurableLog.open({ directory: process.argv[2] ?? './map', create: true });
-for await (const piece of log.checkpoint ?? []) apply(piece);
-const fromCheckpoint = map.size;
-for await (const { bytes } of log.read()) apply(bytes);
-console.log(`${fromCheckpoint} keys from the checkpoint, ${map.size - fromCheckpoint} from the log`);
+function* inPieces(pairs: Pair[]): Generator<Uint8Array> {
+  for (let start = 0; start < pairs.length; start += PAIRS_PER_RECORD) {
+    yield encode(pairs.slice(start, start + PAIRS_PER_RECORD));
+  }
+}
 
-async function set(pairs: Pairs): Promise<void> {
+async function recover(log: DurableLog): Promise<void> {
+  for await (const piece of log.checkpoint ?? []) {
+    apply(piece);
+  }
+  const fromCheckpoint = map.size;
+  for await (const record of log.read()) {
+    apply(record.bytes);
+  }
+  console.log(`${fromCheckpoint} keys from the checkpoint, ${map.size - fromCheckpoint} from the log`);
+}
+
+/** Resolves when the pairs are on the disk and in the map. */
+async function set(log: DurableLog, pairs: Pair[]): Promise<void> {
   const bytes = encode(pairs);
   const index = await log.append(bytes);
   apply(bytes);
-  if (index % 400 === 0) await log.saveCheckpoint(index, inPieces([...map])); // a copy, so other writes may go on
+  if (index % RECORDS_PER_CHECKPOINT === 0) {
+    // The checkpoint is written from a copy, so other writes may change the map meanwhile.
+    const copy = [...map];
+    await log.saveCheckpoint(index, inPieces(copy));
+  }
 }
 
-while (map.size < 1_000_000) await set(Array.from({ length: 1000 }, (_, at) => [`key ${map.size + at}`, at]));
-console.log(`${map.size} keys, the last is ${map.get('key 999999')}`);
+const directory = process.argv[2] ?? './map';
+await using log = await DurableLog.open({ directory, create: true });
+await recover(log);
+
+while (map.size < KEYS) {
+  const pairs: Pair[] = [];
+  for (let offset = 0; offset < PAIRS_PER_RECORD; offset++) {
+    pairs.push([`key ${map.size + offset}`, offset]);
+  }
+  await set(log, pairs);
+}
+console.log(`${map.size} keys, the last is ${map.get(`key ${KEYS - 1}`)}`);

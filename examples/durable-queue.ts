@@ -31,7 +31,8 @@ export class DurableQueue {
 
   /** Works on one task after the other. With `until`, waits for more, which this process puts, until that is aborted. */
   async work(handle: (task: string) => Promise<void>, until?: AbortSignal): Promise<void> {
-    for await (const { index, bytes } of until ? this.#log.follow({ signal: until }) : this.#log.read()) {
+    const records = until ? this.#log.follow({ signal: until }) : this.#log.read();
+    for await (const { index, bytes } of records) {
       await handle(Buffer.from(bytes).toString());
       await this.#log.truncatePrefix(index);
     }

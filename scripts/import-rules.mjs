@@ -143,7 +143,7 @@ const rules = [
     to: {
       dependencyTypesNot: ['core'],
       // The path of a package that is not installed, such as an optional peer, is its bare name.
-      pathNot: ['^src/', '/@types/estree/', ...DECLARED_PACKAGES.map((name) => `(^|node_modules/)${name}(/|$)`)],
+      pathNot: ['^src/', ...DECLARED_PACKAGES.map((name) => `(^|node_modules/)${name}(/|$)`)],
     },
   },
 ];

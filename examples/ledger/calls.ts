@@ -1,7 +1,5 @@
 /** For `bench`, `tune` and `stress`: `--machine examples/ledger/ledger.ts --calls examples/ledger/calls.ts`. */
-import type ledger from './ledger.ts';
-
-type State = ReturnType<typeof ledger.definition.state>;
+import type { State } from './ledger.ts';
 
 export const commands = {
   deposit: (round: number) => ({ account: `a${round % 100}`, cents: 500 }),
@@ -10,8 +8,12 @@ export const commands = {
 };
 
 export const invariants = {
-  'no account is overdrawn': ({ accounts }: State) => [...accounts.values()].every((it) => it.held <= it.balance),
-  'all that is held has a hold': ({ accounts, holds }: State) =>
-    [...accounts.values()].reduce((sum, { held }) => sum + held, 0) ===
-    [...holds.values()].reduce((sum, { cents }) => sum + cents, 0),
+  'no account is overdrawn': ({ accounts }: State) => {
+    return [...accounts.values()].every((funds) => funds.held <= funds.balance);
+  },
+  'all that is held has a hold': ({ accounts, holds }: State) => {
+    const heldInAccounts = [...accounts.values()].reduce((sum, funds) => sum + funds.held, 0);
+    const heldByHolds = [...holds.values()].reduce((sum, hold) => sum + hold.cents, 0);
+    return heldInAccounts === heldByHolds;
+  },
 };

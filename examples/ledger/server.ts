@@ -3,24 +3,52 @@ import { createServer } from 'node:http';
 import { startNode } from 'scriptorium';
 import machine from './ledger.ts';
 
-const [directory, port, mailUrl = '', address, ...peers] = process.argv.slice(2);
-const node = await startNode({ directory, address, peers, secret: process.env.SECRET, machine });
-for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => node.stop());
+const MAIL_TIMEOUT_MILLIS = 10_000;
 
-const [feed, probes] = [node.streams({ read: ['ledger'] }), node.admin()];
-const server = createServer((request, response) => feed(request, response, () => probes(request, response)));
+const [directory, port, mailUrl = '', address, ...peers] = process.argv.slice(2);
+
+const node = await startNode({
+  machine,
+  directory,
+  address,
+  peers,
+  secret: process.env.SECRET,
+});
+process.once('SIGINT', () => node.stop());
+process.once('SIGTERM', () => node.stop());
+
+// Browsers follow the ledger's events over HTTP. Any other request goes on to the node's health probes and metrics.
+const serveFeed = node.streams({ read: ['ledger'] });
+const serveAdmin = node.admin();
+const server = createServer((request, response) => {
+  serveFeed(request, response, () => serveAdmin(request, response));
+});
 server.listen(Number(port), '127.0.0.1', () => {
   console.log(`for an EventSource: http://127.0.0.1:${port}/v1/stream/ledger?offset=-1&live=sse`);
 });
 
-await node.logs.ledger.group('mail', { maxDeliveries: 5, deadLetter: 'failed-mail' }).work(
-  async ({ value: { kind, account, cents }, logId, index }) => {
-    const body = JSON.stringify({ to: account, text: `${cents} cents ${kind}` });
-    const headers = { 'content-type': 'application/json', 'idempotency-key': `${logId}:${index}` }; // it may run twice
-    const answer = await fetch(mailUrl, { method: 'POST', headers, body, signal: AbortSignal.timeout(10_000) });
-    if (!answer.ok) throw new Error(`the mail service has answered ${answer.status}`);
+/** A mail may be sent twice, for example after a crash. The key lets the mail service drop the second one. */
+async function sendMail(to: string, text: string, idempotencyKey: string): Promise<void> {
+  const response = await fetch(mailUrl, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', 'idempotency-key': idempotencyKey },
+    body: JSON.stringify({ to, text }),
+    signal: AbortSignal.timeout(MAIL_TIMEOUT_MILLIS),
+  });
+  if (!response.ok) throw new Error(`the mail service has answered ${response.status}`);
+}
+
+// All copies of the service share the events as one consumer group. An event whose mail fails five times goes to another log.
+const mailQueue = node.logs.ledger.group('mail', { maxDeliveries: 5, deadLetter: 'failed-mail' });
+
+// This resolves when the node stops.
+await mailQueue.work(
+  async (message) => {
+    const { kind, account, cents } = message.value;
+    await sendMail(account, `${cents} cents ${kind}`, `${message.logId}:${message.index}`);
   },
   { concurrency: 8 },
 );
+
 await node.stop();
 server.close();

@@ -2,32 +2,61 @@
 import { defineMachine, Refusal } from 'scriptorium/machine';
 import { z } from 'zod';
 
-const Claim = z.object({ seat: z.string().regex(/^[A-Z]\d\d?$/), user: z.string().min(1).max(100) });
+const HOLD_MILLIS = 60_000;
+
+const Claim = z.object({
+  seat: z.string().regex(/^[A-Z]\d\d?$/),
+  user: z.string().min(1).max(100),
+});
+
+interface Reservation {
+  user: string;
+  sold: boolean;
+  price: number;
+}
 
 export default defineMachine({
   name: 'seats',
   version: 2,
-  state: () => ({ seats: new Map<string, { user: string; sold: boolean; price: number }>() }),
+
+  state: () => ({ seats: new Map<string, Reservation>() }),
+
   migrations: {
-    2: (old: { seats: Map<string, { user: string; sold: boolean }> }) => ({
-      seats: new Map([...old.seats].map(([seat, held]) => [seat, { ...held, price: 50 }])),
-    }),
+    2: (old: { seats: Map<string, { user: string; sold: boolean }> }) => {
+      const seats = new Map<string, Reservation>();
+      for (const [seat, reservation] of old.seats) {
+        seats.set(seat, { ...reservation, price: 50 });
+      }
+      return { seats };
+    },
   },
-  timers: (command) => ({ expire: command(z.string(), ({ seats }, seat) => seats.delete(seat)) }),
+
+  timers: (command) => ({
+    expire: command(z.string(), ({ seats }, seat) => {
+      seats.delete(seat);
+    }),
+  }),
+
   commands: (command) => ({
     hold: command(Claim, ({ seats }, { seat, user }, context) => {
       if (seats.has(seat)) throw new Refusal('TAKEN', { seat });
-      seats.set(seat, { user, sold: false, price: seat.startsWith('A') ? 80 : 50 });
-      context.after(60_000, 'expire', seat, { id: seat });
+      const price = seat.startsWith('A') ? 80 : 50;
+      seats.set(seat, { user, sold: false, price });
+      // The timer takes the seat as its id, so that `buy` can cancel it.
+      context.after(HOLD_MILLIS, 'expire', seat, { id: seat });
       return { held: seat };
     }),
+
     buy: command(Claim, ({ seats }, { seat, user }, context) => {
-      const held = seats.get(seat);
-      if (held?.user !== user || held.sold) throw new Refusal('NOT_HELD', { seat });
-      held.sold = true;
+      const reservation = seats.get(seat);
+      if (reservation?.user !== user || reservation.sold) throw new Refusal('NOT_HELD', { seat });
+      reservation.sold = true;
       context.cancel(seat);
       return { sold: seat };
     }),
   }),
-  queries: (query) => ({ view: query(({ seats }) => Object.fromEntries(seats)) }),
+
+  queries: (query) => ({
+    view: query(({ seats }) => Object.fromEntries(seats)),
+  }),
 });
