@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { Dice } from '../../../examples/dice-engine.ts';
 import { formatTokenFile } from '../../../src/apps/streams/http/token-file.ts';
 import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import { serveAdmin, serveStreams } from '../../../src/index.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { machineClient } from '../../../src/machine.ts';
@@ -15,7 +16,7 @@ import { openSecurity } from '../../../src/net/security.ts';
 import { swapMachine } from '../../../src/ops/operator/control/swap.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
 import { type ClusterContacts, ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
-import type { EngineContext, EngineServer } from '../../../src/service.ts';
+import type { AlarmKind, EngineContext, EngineServer, ServiceFactory } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { bytesOf } from '../../apps/typed/runtime/running.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
@@ -75,6 +76,25 @@ test('a failed timer, a stopped group and a lost token file show until they are 
 
   const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
   await assert.rejects(swapMachine(contacts, join(home, 'plain.mjs')), refusal);
+});
+
+test('an alarm from the figures of a service is logged when it begins and ends, although nobody asks for a status', async (context) => {
+  const kind: AlarmKind = { code: 'late-mail', severity: 'warning', costs: 'users wait', remedy: 'start the relay' };
+  let isLate = true;
+  const mail: ServiceFactory = ({ alarms }) => ({
+    checkAlarms: () => alarms.update(kind, isLate ? 'mail is late' : null),
+  });
+  const logged: string[] = [];
+  const note = (fields: object, message: string): void => {
+    if ('alarm' in fields && fields.alarm === kind.code) logged.push(message);
+  };
+  const logger = { ...silentLogger, warn: note, info: note };
+  const rig = await startRig(context);
+  await rig.startWorker('w', { machine: { module: release(1) }, services: { mail }, logger });
+  await until('the alarm', () => logged[0]);
+  isLate = false;
+  await until('its end', () => logged[1]);
+  assert.deepEqual(logged, ['mail is late', 'an alarm has ended']);
 });
 
 test('an engine that dies at every start can be asked why, and serves again once it is mended', async (context) => {
