@@ -38,8 +38,7 @@ const BILLS = {
       timers: (command) => ({ bill: command(() => { throw new Error('a bad row'); }) }),
       commands: (command) => ({ begin: command((state, _, { after }) => after(0, 'bill')) }),
     });`,
-  'plain.mjs':
-    'export default () => ({ apply() {}, read: (query) => query, snapshot: () => [], restore([...all]) {} });',
+  'plain.mjs': `export default () => ({ name: 'bills', apply() {}, read: (query) => query, snapshot: () => [], restore([...all]) {} });`,
   'tokens.json': formatTokenFile([]),
 };
 
