@@ -29,7 +29,7 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 /** And those of typed state machines, in which `cluster` is one for a test. */
 const GIVEN_TYPED = `
 import { after } from 'node:test';
-import { Client, type EmbeddedNode, startNode } from 'scriptorium';
+import { buildMachine, Client, type EmbeddedNode, startNode } from 'scriptorium';
 import { defineMachine, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
 import { z } from 'zod';

@@ -47,7 +47,7 @@ export type SettingsOption<Of> =
 export interface SettingsContext<Settings = unknown> {
   /**
    * What the machine's schema has made of the settings that are in force at this place in the log. They are frozen.
-   * @example command((state, _input, { settings }) => (state.totalCents += settings.priceCents))
+   * For instance: `command((state, _input, { settings }) => (state.totalCents += settings.priceCents))`.
    */
   readonly settings: Settings;
 }
