@@ -11,7 +11,7 @@ export interface BuildMachineOptions {
 
 /** What `buildMachine` has written. */
 export interface BuildMachineResult {
-  /** The hash of the code, as `status` shows it: 32 hex digits. Workers that bundle the source come to the same. */
+  /** The hash of the code, as `status` shows it for a machine without settings: 32 hex digits. Workers that bundle the source come to the same. */
   readonly hash: string;
   /** The absolute path of the built module. */
   readonly out: string;

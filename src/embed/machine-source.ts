@@ -23,8 +23,8 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;
-  const { releaseWithSettings } = await import('../apps/typed/release/with-settings.ts');
-  const release = await releaseWithSettings(options.module, settings);
+  const { releaseOf } = await import('../apps/typed/release/release.ts');
+  const release = await releaseOf(options.module, settings);
   if (spellingsOf(secret).some((text) => release.bundle.settings?.includes(text)))
     throw new ScriptoriumError(
       'BAD_OPTION',

@@ -74,7 +74,10 @@ for (const [form, { file, text, machineIn }] of Object.entries(EXPORTS)) {
 
   test(`${form} that reads process.env is refused as a value, by its URL, by a worker and by a build`, async () => {
     const at = project({ [file]: text(shop('process.env.PRICE')) });
-    const refusal = { code: 'BAD_OPTION', message: /uses process\.env \(.*shop\.[cm]js:6\).*as settings/ };
+    const refusal = {
+      code: 'BAD_OPTION',
+      message: /uses process\.env \(.*shop\.[cm]js:6\).*as settings.*startNode\(\{ machine, settings \}\)/,
+    };
     await assert.rejects(sourceOf(machineIn(await import(at(file).href))), refusal);
     await assert.rejects(sourceOf(at(file)), refusal);
     await assert.rejects(MachineHost.start({ module: at(file) }), refusal);

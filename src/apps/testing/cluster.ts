@@ -11,7 +11,7 @@ import type { ServiceFactory } from '../../node/worker/service.ts';
 import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine, SettingsOf } from '../typed/format/definition.ts';
-import { releaseWithSettings } from '../typed/release/with-settings.ts';
+import { releaseOf } from '../typed/release/release.ts';
 import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
@@ -123,7 +123,7 @@ export async function testCluster<Of extends Machine = Machine>(
   const { realTime = false, services, logger = silentLogger } = options;
   let settings: object | undefined = options.settings;
   const clock = new MovableClock(realTime);
-  const servers = await Servers.start(await releaseWithSettings(machine, settings), {
+  const servers = await Servers.start(await releaseOf(machine, settings), {
     clock: clock.source,
     logger,
     services,
@@ -165,7 +165,7 @@ export async function testCluster<Of extends Machine = Machine>(
       faults.run(async () => {
         checkDeployOptions(given);
         const nextSettings = given.settings ?? settings;
-        await servers.deploy(await releaseWithSettings(next, nextSettings));
+        await servers.deploy(await releaseOf(next, nextSettings));
         settings = nextSettings;
         return machineClient<Next>(service);
       }),

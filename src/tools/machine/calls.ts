@@ -1,7 +1,7 @@
 /** A user's state machine, and the calls that load it. They must never reach a running cluster unless the user allows it. */
 import { pathToFileURL } from 'node:url';
 import { loadSequences, Trials } from '../../apps/testing/check/trials.ts';
-import { releaseWithSettings } from '../../apps/typed/release/with-settings.ts';
+import { releaseOf } from '../../apps/typed/release/release.ts';
 import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { bundleModule } from '../../node/machine/bundle.ts';
@@ -24,7 +24,7 @@ const DRAWN_INPUTS = 4096;
 /** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a module cannot be loaded. */
 export async function loadMachine({ machine, settings, calls, allowRandomCommands, seed = 1 }: MachineSettings) {
   const { commandInputs } = await loadSequences('--machine');
-  const { module, bundle } = await releaseWithSettings(pathToFileURL(machine), settings);
+  const { module, bundle } = await releaseOf(pathToFileURL(machine), settings);
   const callsText = calls === undefined ? '' : (await bundleModule(pathToFileURL(calls))).text;
   const given = await importCalls(callsText);
   const setup = { bundle, commonJs: null, home: module.href, callsText };

@@ -3,10 +3,13 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { silentLogger as logger } from '../../../src/base/log.ts';
-import { startNode } from '../../../src/index.ts';
+import { buildMachine, startNode } from '../../../src/index.ts';
 import { NAMED_LOGS } from '../../../src/logs.ts';
+import type { BuiltMachine } from '../../../src/machine.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import shop from '../../apps/typed/settings/shop.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { LONG_DEADLINE } from './rig.ts';
@@ -61,4 +64,26 @@ test('a restart with the same settings in another order is no deploy', async () 
   };
   const [code] = await codeWith({ priceCents: 5, openingCents: 1 });
   assert.deepEqual(await codeWith({ openingCents: 1, priceCents: 5 }), [code, code]);
+});
+
+test('a machine that was built beforehand takes settings as its source does', async (context) => {
+  const out = join(temporaryDirectory(), 'shop.built.mjs');
+  await buildMachine({ module: SHOP, out });
+  const built: BuiltMachine<typeof shop> = (await import(pathToFileURL(out).href)).default;
+  const directory = temporaryDirectory();
+
+  await context.test('and refuses missing ones', async () => {
+    // @ts-expect-error: the settings are missing
+    await assert.rejects(startNode({ directory, machine: built, logger }), /shop needs settings/);
+  });
+
+  await context.test('and deploys a change of them over the data of its source', async () => {
+    const first = await startNode({ directory, machine: shop, settings: { priceCents: 5 }, logger });
+    await first.commands.buy(undefined, LONG_DEADLINE).finally(() => first.stop());
+    await using node = await startNode({ directory, machine: built, settings: { priceCents: 7 }, logger });
+    // On a busy host, the deploy may take longer than `startNode` waits for it.
+    const price = async () => (await node.status()).worker?.machineSettings?.priceCents;
+    await until('the deploy', async () => (await price()) === 7 || undefined, LONG_DEADLINE.deadlineMillis);
+    assert.equal(await node.commands.buy(undefined, LONG_DEADLINE), 12);
+  });
 });

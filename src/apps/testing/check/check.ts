@@ -6,7 +6,7 @@
 import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
 import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
-import { releaseWithSettings } from '../../typed/release/with-settings.ts';
+import { releaseOf } from '../../typed/release/release.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
 import { loadSequences, Trials } from './trials.ts';
@@ -130,7 +130,7 @@ export async function checkMachine<Of extends Machine = Machine>(
   checkOptions(options);
   const { seed = 1, runs = 10, steps: length = 100, settings } = options;
   const { sourcesOf, drawSequences, stepsOf } = await loadSequences();
-  const { module, bundle } = await releaseWithSettings(machine, settings);
+  const { module, bundle } = await releaseOf(machine, settings);
   const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href });
   try {
     const sources = sourcesOf(await trials.description, options);

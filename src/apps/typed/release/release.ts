@@ -8,8 +8,9 @@
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { encodeSettings } from '../../../base/machine-settings.ts';
 import { bundleModule } from '../../../node/machine/bundle.ts';
-import { type Bundle, plainName } from '../../../node/machine/code.ts';
+import { type Bundle, plainName, withSettings } from '../../../node/machine/code.ts';
 import { bundleOfBuilt, isBuiltMachine } from '../../../node/machine/programs/built-machine.ts';
 import { wrongPlace } from '../../../node/machine/programs/own-module.ts';
 import { originOf, stampOf } from '../runtime/origin.ts';
@@ -21,8 +22,17 @@ export interface Release {
 
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
 
-/** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
-export async function releaseOf(machine: unknown): Promise<Release> {
+/**
+ * The settings are attached after bundling, so they need no bundler. Their schema runs later, wherever the code is loaded.
+ * Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
+ */
+export async function releaseOf(machine: unknown, settings?: unknown): Promise<Release> {
+  const settingsText = encodeSettings(settings);
+  const { module, bundle } = await codeOf(machine);
+  return { module, bundle: withSettings(bundle, settingsText) };
+}
+
+async function codeOf(machine: unknown): Promise<Release> {
   if (typeof machine === 'function') return await releaseOfDefinition(machine);
   if (isBuiltMachine(machine)) {
     const bundle = bundleOfBuilt(machine);

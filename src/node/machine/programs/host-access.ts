@@ -81,6 +81,7 @@ export function checkHostAccess(
 function refuse(what: string, place: string): never {
   const problem = `the state machine uses ${what} (${place}), which can differ between workers and between restarts`;
   const remedy =
-    'give it such values as settings or in a command, and keep code that only the application needs out of the files that it imports';
+    'read such values in the application, and give them to the machine as settings: declare `settings: schema` in defineMachine, and ' +
+    'pass startNode({ machine, settings }) or --machine-settings. Keep code that only the application needs out of the files that the machine imports';
   throw new ScriptoriumError('BAD_OPTION', `${problem}; ${remedy}`);
 }
