@@ -215,7 +215,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a pack is committed before a quorum has it',
     scenario: 'namedLogs',
     caughtBy: 'record-lost',
-    seed: 1,
+    seed: 12,
     patches: [
       {
         file: 'apps/logs/server/tiers/pack-builder.js',

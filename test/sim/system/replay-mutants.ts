@@ -56,7 +56,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     name: 'a leader answers commands after its last snapshot',
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
-    seed: 4,
+    seed: 6,
     patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'this.#holds > 0', replace: 'false' }],
   },
   {

@@ -50,7 +50,7 @@ const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): 
   faults,
 });
 
-export const SERVER_MUTANTS: readonly ServerMutant[] = [
+const BUGS: readonly ServerMutant[] = [
   known('the leader counts itself', 'partition'),
   withoutFastPath(known('acknowledge before fsync', 'power-loss')),
   {
@@ -143,6 +143,18 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
     'swap',
   ),
 ];
+
+/** Without this patch, a worker to which a bug has given another state would stop before clients notice it. */
+const NO_CHECKPOINTS: Patch = {
+  file: 'node/worker/replay/replay-guard.js',
+  find: 'difference === null',
+  replace: 'true',
+};
+
+export const SERVER_MUTANTS: readonly ServerMutant[] = BUGS.map((bug) => ({
+  ...bug,
+  patches: [...bug.patches, NO_CHECKPOINTS],
+}));
 
 /**
  * Makes the copy and returns its `scriptorium` script. It lies beside dist/src, where everything that it imports from outside
