@@ -8,7 +8,6 @@ interface Handle {
   readonly fd?: unknown;
   readStop?(): void;
   readStart?(): number;
-  useUserBuffer?(buffer: Buffer): void;
 }
 
 export const handleOf = (socket: Socket): Handle | undefined =>

@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { randomHex } from '../../base/random.ts';
 import { workerAt } from '../../net/address.ts';
-import { openStream } from '../../net/links/transport/ws.ts';
+import { openStream } from '../../net/links/transport/open-stream.ts';
 import type { OpenedSecurity } from '../../net/security.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
 import type { Credentials } from '../../net/tls/credentials.ts';

@@ -287,11 +287,11 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       }
     });
 
-    it('reads into the same memory each time', async () => {
+    it('a dialler, and a native acceptor, read into the same memory each time', async () => {
       const { near, far } = await pair();
       const memories = new Set<ArrayBufferLike>();
       near.onFrame = (frame) => memories.add(frame.buffer);
-      far.onFrame = choice === 'uws' || listens !== dials ? far.onFrame : near.onFrame;
+      far.onFrame = listens === 'auto' ? near.onFrame : far.onFrame;
       for (let turn = 1; turn <= 3; turn += 1) {
         near.link!.send(pattern(10, turn));
         await far.frameCount(turn);

@@ -4,8 +4,8 @@ import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { after, describe, it, test } from 'node:test';
-import { isDeepStrictEqual } from 'node:util';
 import * as ws from 'ws';
+import type { FramingHandlers } from '../../../src/net/links/transport/framing.ts';
 import { NativeFramings } from '../../../src/net/links/transport/native-framing.ts';
 import {
   acceptanceOf,
@@ -15,7 +15,6 @@ import {
   readHead,
   upgradeRequest,
 } from '../../../src/net/links/transport/upgrade.ts';
-import { BINARY, type FrameHandlers, FrameReader, wholeFrame } from '../../../src/net/links/transport/ws-frames.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 
 // The opening handshake. test/net/links/conformance.test.ts runs it against uWebSockets.js.
@@ -47,7 +46,7 @@ test('what is no HTTP, or never ends, is refused without waiting', () => {
     assert.equal(headOf(...parts), null);
 });
 
-// Compares the reader and writer of WebSocket frames with those of the library `ws`.
+// Compares the addon's reader of WebSocket frames with that of the library `ws`.
 
 const { Receiver } = ws as unknown as { Receiver: new (options: object) => Writable };
 const SEEDS = Number(process.env.SEEDS ?? 500);
@@ -97,9 +96,9 @@ function conversation(random: Random, isMasked: boolean): Buffer {
   return Buffer.concat([...frames, Buffer.alloc(MAX_BYTES + 16)]);
 }
 
-function readByOracle(bytes: Buffer, isMasked: boolean, maxPayload = MAX_BYTES): Event[] {
+function readByOracle(bytes: Buffer, isMasked: boolean): Event[] {
   const events: Event[] = [];
-  const receiver = new Receiver({ isServer: isMasked, maxPayload, skipUTF8Validation: true });
+  const receiver = new Receiver({ isServer: isMasked, maxPayload: MAX_BYTES, skipUTF8Validation: true });
   receiver.on('message', (data: Buffer, isBinary: boolean) => events.push(isBinary ? ['message', data] : ['text']));
   receiver.on('ping', (data: Buffer) => events.push(['ping', data]));
   receiver.on('pong', () => events.push(['pong']));
@@ -113,7 +112,7 @@ function readByOracle(bytes: Buffer, isMasked: boolean, maxPayload = MAX_BYTES):
 }
 
 /** Keeps what `keptFrame` would not copy. */
-const recordingIn = (events: Event[], end: (event: Event) => void): FrameHandlers => ({
+const recordingIn = (events: Event[], end: (event: Event) => void): Omit<FramingHandlers, 'read' | 'ended'> => ({
   message: (data) => events.push(['message', data.length === data.buffer.byteLength ? data : Buffer.from(data)]),
   ping: (data) => events.push(['ping', Buffer.from(data)]),
   pong: () => events.push(['pong']),
@@ -127,7 +126,7 @@ await once(server, 'listening');
 after(() => server.close());
 
 /** native/fuzz/link_fuzz.cc shows that this reader does not depend on where its input is cut. */
-async function readNatively(_random: Random, rest: Buffer, isMasked: boolean): Promise<Event[]> {
+async function readNatively(rest: Buffer, isMasked: boolean): Promise<Event[]> {
   const peer = connect((server.address() as AddressInfo).port, '127.0.0.1');
   const [socket] = (await once(server, 'connection')) as [Socket];
   const limits = { maxFrameBytes: MAX_BYTES, maxOutboxBytes: 0 };
@@ -141,90 +140,25 @@ async function readNatively(_random: Random, rest: Buffer, isMasked: boolean): P
   return events;
 }
 
-/** Reads in pieces of any size, from memory that is overwritten after each. */
-function readInPieces(random: Random, bytes: Buffer, isMasked: boolean, maxBytes = MAX_BYTES): Event[] {
-  const events: Event[] = [];
-  let isOver = false;
-  const end = (event: Event): void => {
-    events.push(event);
-    isOver = true;
-  };
-  const reader = new FrameReader(recordingIn(events, end), isMasked, maxBytes);
-  for (let at = 0, readsAfterEnd = 0; at < bytes.length && readsAfterEnd < 2; readsAfterEnd += Number(isOver)) {
-    const length = bytes.copy(PIECE, 0, at, at + random.integer(1, random.pick([2, 16, 300, PIECE.length])));
-    reader.read(PIECE, length);
-    PIECE.fill(0xee, 0, length);
-    at += length;
-  }
-  return events;
-}
-const PIECE = Buffer.alloc(20_000);
-
 describe('WebSocket frames', () => {
-  for (const [who, read] of Object.entries({ JavaScript: readInPieces, 'the addon': readNatively }))
-    it(`N16: are read by ${who} as \`ws\` reads them, also when they are damaged`, async () => {
-      const endings = new Set<string>();
-      for (let seed = 0; seed < SEEDS; seed++) {
-        const random = new Random(seed);
-        const isMasked = random.chance(0.5);
-        const bytes = conversation(random, isMasked);
-        const ours = await read(random, bytes, isMasked);
-        const expected = readByOracle(bytes, isMasked);
-        const [kind, detail] = ours.at(-1) ?? [];
-        endings.add(kind === 'violated' ? String(detail) : String(kind));
-        // `ws` accepts text, and reads on. What came before must still be the same.
-        if (detail === 1003) {
-          ours.pop();
-          assert.notEqual(expected[ours.length]?.[0], 'message', `seed ${seed}`);
-          expected.length = ours.length;
-        }
-        assert.deepEqual(ours, expected, `seed ${seed}`);
+  it('N16: are read by the addon as `ws` reads them, also when they are damaged', async () => {
+    const endings = new Set<string>();
+    for (let seed = 0; seed < SEEDS; seed++) {
+      const random = new Random(seed);
+      const isMasked = random.chance(0.5);
+      const bytes = conversation(random, isMasked);
+      const ours = await readNatively(bytes, isMasked);
+      const expected = readByOracle(bytes, isMasked);
+      const [kind, detail] = ours.at(-1) ?? [];
+      endings.add(kind === 'violated' ? String(detail) : String(kind));
+      // `ws` accepts text, and reads on. What came before must still be the same.
+      if (detail === 1003) {
+        ours.pop();
+        assert.notEqual(expected[ours.length]?.[0], 'message', `seed ${seed}`);
+        expected.length = ours.length;
       }
-      for (const ending of ['1002', '1009', 'closing']) assert.ok(endings.has(ending), `no seed ends with ${ending}`);
-    });
-
-  it('are written so that `ws` reads them', () => {
-    for (const isMasked of [false, true])
-      for (const length of [...LENGTHS, 65_535, 65_536]) {
-        const payload = NOISE.subarray(0, length);
-        assert.deepEqual(readByOracle(wholeFrame(BINARY, payload, isMasked), isMasked), [['message', payload]]);
-      }
-  });
-
-  it('may be received partly at their destination, which is never in a message that was given away', () => {
-    for (let seed = 0; seed < 8; seed++) {
-      const [random, isMasked] = [new Random(seed), seed % 2 === 0];
-      // Whole messages, and one in fragments with a ping and a pong between them.
-      const frames = [0x82, 0x82, 0x02, 0x89, 0x00, 0x8a, 0x80, 0x82].map((first) => {
-        const length = first > 0x88 ? 125 : random.pick([100_001, 2 ** 17, 2 ** 19]);
-        return frame(random, first, Buffer.alloc(length, NOISE.subarray(random.integer(0, 1000))), isMasked);
-      });
-      const bytes = Buffer.concat(frames);
-      const events: Event[] = [];
-      const reader = new FrameReader(
-        recordingIn(events, (it) => events.push(it)),
-        isMasked,
-        bytes.length,
-      );
-      let directReads = 0;
-      for (let at = 0; at < bytes.length; ) {
-        const into = (random.chance(0.7) && reader.destination) || PIECE;
-        const length = bytes.copy(into, 0, at, at + random.integer(1, random.pick([16, 50_000, 2 ** 20])));
-        reader.read(into, length);
-        PIECE.fill(0xee);
-        if (into !== PIECE) directReads++;
-        at += length;
-      }
-      assert.ok(directReads > 0, `seed ${seed} has no destination`);
-      assert.ok(isDeepStrictEqual(events, readByOracle(bytes, isMasked, bytes.length)), `seed ${seed}`);
+      assert.deepEqual(ours, expected, `seed ${seed}`);
     }
-  });
-
-  it('never reuses the memory of a message that covers all of it', () => {
-    const random = new Random(0);
-    const payloads = [12, 12, 18, 18, 19, 19, 19, 20, 20].map((bits, turn) => Buffer.alloc(2 ** bits, turn));
-    const bytes = Buffer.concat(payloads.map((payload) => wholeFrame(BINARY, payload, false)));
-    const events = readInPieces(random, bytes, false, 2 ** 20);
-    assert.ok(payloads.every((payload, turn) => payload.equals(events[turn]![1] as Buffer)));
+    for (const ending of ['1002', '1009', 'closing']) assert.ok(endings.has(ending), `no seed ends with ${ending}`);
   });
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
-import { BINARY, wholeFrame } from '../../../src/net/links/transport/ws-frames.ts';
+import { Sender } from '../../../src/net/links/transport/ws-library.ts';
 import { collectGarbage } from '../../../src/node/machine/memory/collect-garbage.ts';
 import type { Journal } from '../../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
@@ -89,7 +89,9 @@ test('N19: a message that stalls is left to the event loop, which hears of its f
   context.after(() => leader.destroy() && server.listener.close());
   const scribe = await server.next();
   await lend(context, scribe);
-  const frame = wholeFrame(BINARY, append(2), true);
+  const frame = Buffer.concat(
+    Sender.frame(append(2), { opcode: 2, fin: true, mask: true, generateMask: (mask) => mask.fill(0), readOnly: true }),
+  );
   leader.write(frame.subarray(0, 50));
   await new Promise<void>((heard) => (scribe.partial = heard));
   leader.write(frame.subarray(50));

@@ -7,8 +7,7 @@ import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/ad
 import { u32At } from '../../../wire/byte-reader.ts';
 import { descriptorOf, handleOf } from '../../socket-handle.ts';
 import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
-import type { Framing, FramingHandlers, FramingOptions } from './framing.ts';
-import { BINARY } from './ws-frames.ts';
+import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from './framing.ts';
 
 /** Holds the events of one call of the listener. A larger message comes in memory of its own. */
 const EVENTS_BYTES = 512 * 1024;

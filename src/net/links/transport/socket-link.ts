@@ -5,10 +5,9 @@ import { countsOf, type TcpCounts } from '../../socket-handle.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import { CLOSE_ABNORMAL, CLOSE_NO_CODE, CLOSE_TRY_LATER, closeReason } from './close-codes.ts';
 import { watchDrain } from './drain.ts';
-import type { Framing } from './framing.ts';
+import { BINARY, CLOSE, type Framing, PONG } from './framing.ts';
 import { Receipts } from './receipts.ts';
 import type { Link, LinkHandlers } from './transport.ts';
-import { BINARY, CLOSE, PONG } from './ws-frames.ts';
 
 /** Milliseconds without traffic before the kernel sends keep-alive probes (then every second, ten times). */
 const KEEP_ALIVE_MILLIS = 5000;

@@ -3,7 +3,7 @@
  * to hand over a socket differ in Bun and Deno.
  */
 import { createHash } from 'node:crypto';
-import type { Readable } from 'node:stream';
+import type { EventEmitter } from 'node:events';
 import { randomHex } from '../../../base/random.ts';
 import { hostAndPort, namesWorker } from '../../address.ts';
 import { WORKER_HEADER } from '../../first-bytes.ts';
@@ -29,7 +29,7 @@ export interface Head {
 }
 
 /** Calls `done` at most once: with null if what arrives is no HTTP. `done` must take over the reading of `socket`. */
-export function readHead(socket: Readable, done: (head: Head | null) => void): void {
+export function readHead(socket: EventEmitter, done: (head: Head | null) => void): void {
   let text = '';
   const read = (bytes: Buffer): void => {
     const before = text.length;

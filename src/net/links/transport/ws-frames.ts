@@ -1,223 +1,153 @@
-/** The frames of RFC 6455 §5, without extensions and text. Only browsers need a mask, so the one that is sent is zero. */
-import { BufferPool } from '../../../base/buffer-pool.ts';
-import { CLOSE_NO_CODE, CLOSE_PROTOCOL_ERROR, CLOSE_TOO_BIG, CLOSE_UNSUPPORTED } from './close-codes.ts';
+/**
+ * Reads and writes the WebSocket frames of one of Node's sockets with the library `ws`. This serves every link that is not
+ * native and that uWebSockets.js has not accepted. It begins after the opening handshake, and `SocketLink` stands above it.
+ *
+ * A peer can make it hold one message at most: a larger one is refused by its declared length, before it arrives.
+ */
+import type { Socket } from 'node:net';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TOO_BIG, CLOSE_UNSUPPORTED } from './close-codes.ts';
+import { BINARY, CONTINUATION, type Framing, type FramingHandlers, type FramingOptions, PONG } from './framing.ts';
+import type { ReadBuffers } from './read-buffers.ts';
+import { MARK_BYTES } from './receipts.ts';
+import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
+import { Receiver, Sender } from './ws-library.ts';
 
-export const FINAL = 0x80;
-export const CONTINUATION = 0;
-const TEXT = 1;
-export const BINARY = 2;
-export const CLOSE = 8;
-const PING = 9;
-export const PONG = 10;
+/** Goes between two fragments. Its one byte tells it from a receipt, and from the answer to one. */
+const MARK = new Uint8Array(1);
 
-const RESERVED = 0x70;
-const OPCODE = 0x0f;
-const MASKED = 0x80;
-const MASK_BYTES = 4;
-const MAX_SHORT_LENGTH = 125;
-const LENGTH_16 = 126;
-const LENGTH_64 = 127;
-const MAX_HEADER_BYTES = 14;
+/**
+ * Every piece of a message costs memory besides its bytes, so the pieces are bounded too. A fragment keeps its whole chunk
+ * alive; our diallers make none below `MARK_BYTES`. A chunk costs about as much as `MIN_MEAN_CHUNK_BYTES`, which is less
+ * than any TCP segment carries.
+ */
+const SPARE_PIECES = 64;
+const MIN_MEAN_CHUNK_BYTES = 256;
 
-/** Returns the header of a frame of `length` bytes, with `extraBytes` behind it. `first`: the opcode and FINAL. */
-export function frameHeader(first: number, length: number, isMasked: boolean, extraBytes = 0): Buffer {
-  const short = length <= MAX_SHORT_LENGTH ? length : length <= 0xffff ? LENGTH_16 : LENGTH_64;
-  const second = isMasked ? MASKED | short : short;
-  const size = headerBytes(second);
-  const bytes = Buffer.allocUnsafe(size + extraBytes);
-  bytes[0] = first;
-  bytes[1] = second;
-  for (let at = 2; at < size; at++) bytes[at] = 0;
-  if (short === LENGTH_16) bytes.writeUInt16BE(length, 2);
-  else if (short === LENGTH_64) bytes.writeUInt32BE(length, 6);
-  return bytes;
+/** The close code and the reason for an error of `ws`, by its documented `code`. Every other error is a malformed frame. */
+const VIOLATIONS: Readonly<Record<string, readonly [code: number, reason: string]>> = {
+  WS_ERR_UNSUPPORTED_MESSAGE_LENGTH: [CLOSE_TOO_BIG, 'message too large'],
+  WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH: [CLOSE_TOO_BIG, 'message too large'],
+  WS_ERR_TOO_MANY_BUFFERED_PARTS: [CLOSE_POLICY, 'message in too many pieces'],
+};
+
+/** Only browsers need a mask that cannot be guessed. With a mask of zeros, neither side has to touch the payload. */
+function generateMask(mask: Buffer): void {
+  mask[0] = mask[1] = mask[2] = mask[3] = 0;
 }
 
-/** Returns a whole frame, with a copy of `payload`. */
-export function wholeFrame(opcode: number, payload: Uint8Array, isMasked: boolean): Buffer {
-  const bytes = frameHeader(FINAL | opcode, payload.length, isMasked, payload.length);
-  bytes.set(payload, bytes.length - payload.length);
-  return bytes;
-}
+export class WsFraming implements Framing {
+  readonly native = null;
+  readonly heldMillis = 0;
+  received = 0;
+  readonly #socket: Socket;
+  readonly #options: FramingOptions;
+  readonly #buffers: ReadBuffers | null;
+  readonly #gatherer = new WriteGatherer((messages) => {
+    const pieces: Uint8Array[] = [];
+    for (const message of messages) pieces.push(...this.#frame(BINARY, message));
+    if (this.#socket.writable) this.#socket.write(Buffer.concat(pieces));
+  });
 
-function headerBytes(second: number): number {
-  const short = second & ~MASKED;
-  return 2 + (short === LENGTH_64 ? 8 : short === LENGTH_16 ? 2 : 0) + (second >= MASKED ? MASK_BYTES : 0);
-}
-
-/** All bytes are valid only during the call, except for a message that covers all of its memory. */
-export interface FrameHandlers {
-  message(bytes: Buffer): void;
-  ping(bytes: Buffer): void;
-  pong(): void;
-  /** The peer has sent its close frame. Nothing is read after it. */
-  closing(code: number, reason: string): void;
-  /** The peer has broken the protocol. Nothing is read after that. */
-  violated(code: number, reason: string): void;
-}
-
-/** A message that arrives in parts is put together in a pooled buffer. A larger one gets memory of its own. */
-const MAX_POOLED_BYTES = 512 * 1024;
-/** Those who dial mostly keep what they get, and would copy it out of a pooled buffer. */
-const MAX_POOLED_REPLY_BYTES = 64 * 1024;
-const pool = new BufferPool(8 * MAX_POOLED_BYTES);
-/** A shorter rest of a frame is copied, so that one system call can also bring the frames after it. */
-const MIN_DIRECT_BYTES = 64 * 1024;
-const NOTHING: Buffer = Buffer.alloc(0);
-
-/** Reads the frames of one connection. It holds one message at most, and copies none that arrives in one piece. */
-export class FrameReader {
-  readonly #handlers: FrameHandlers;
-  readonly #isMasked: boolean;
-  readonly #maxMessageBytes: number;
-  readonly #header = Buffer.alloc(MAX_HEADER_BYTES);
-  #headerLength = 0;
-  /** Of the present frame: the length of its payload, or -1 until its header is complete, and how much of it was read. */
-  #length = -1;
-  #done = 0;
-  #mask = 0;
-  readonly #control = Buffer.alloc(MAX_SHORT_LENGTH);
-  /** The parts of a message so far. */
-  #parts = NOTHING;
-  #partsLength = 0;
-  #isPooled = false;
-  #isInMessage = false;
-  #isOver = false;
-
-  /** `isMasked`: whether frames must have a mask, as those of a dialler do, or must not. */
-  constructor(handlers: FrameHandlers, isMasked: boolean, maxMessageBytes: number) {
-    this.#handlers = handlers;
-    this.#isMasked = isMasked;
-    this.#maxMessageBytes = maxMessageBytes;
+  /** `buffers`: those into which the socket reads; null if the socket emits `data` itself. */
+  constructor(socket: Socket, options: FramingOptions, buffers: ReadBuffers | null) {
+    this.#socket = socket;
+    this.#options = options;
+    this.#buffers = buffers;
+    if (options.answer !== '') socket.write(options.answer);
   }
 
-  /** True if a message has begun to arrive, and is not complete. */
-  get isInMessage(): boolean {
-    return this.#isInMessage;
+  get outboxBytes(): number {
+    return this.#socket.writableLength + this.#gatherer.bytes;
   }
 
-  /** Where the rest of a large frame belongs; null if there is none. `read` does not copy bytes that were received there. */
-  get destination(): Buffer | null {
-    const left = this.#length - this.#done;
-    return this.#done > 0 && left >= MIN_DIRECT_BYTES
-      ? this.#parts.subarray(this.#partsLength, this.#partsLength + left)
-      : null;
+  start(handlers: FramingHandlers): void {
+    const { isDialled, maxFrameBytes, rest } = this.#options;
+    const receiver = new Receiver({
+      isServer: !isDialled,
+      maxPayload: maxFrameBytes,
+      maxFragments: SPARE_PIECES + Math.ceil(maxFrameBytes / MARK_BYTES),
+      maxBufferedChunks: SPARE_PIECES + Math.ceil(maxFrameBytes / MIN_MEAN_CHUNK_BYTES),
+      skipUTF8Validation: true,
+    });
+    /** Whether the chunk that is being read has completed a message, a ping or a pong. */
+    let hasReported = false;
+    let isOver = false;
+    const refuse = (code: number, reason: string): void => {
+      if (isOver) return;
+      isOver = true;
+      handlers.violated(code, reason);
+    };
+    receiver.on('message', (message: Buffer, isBinary: boolean) => {
+      hasReported = true;
+      if (!isBinary) refuse(CLOSE_UNSUPPORTED, 'text frame');
+      if (isOver) return;
+      handlers.message(message);
+      this.#buffers?.releaseEarlierChunks();
+    });
+    receiver.on('ping', (payload: Buffer) => {
+      hasReported = true;
+      if (!isOver) handlers.ping(payload);
+    });
+    receiver.on('pong', () => {
+      hasReported = true;
+      if (!isOver) handlers.pong();
+    });
+    receiver.on('conclude', (code: number, reason: Buffer) => {
+      if (isOver) return;
+      isOver = true;
+      handlers.closing(code, reason.toString());
+    });
+    receiver.on('error', ({ code = '' }: NodeJS.ErrnoException) =>
+      refuse(...(VIOLATIONS[code] ?? [CLOSE_PROTOCOL_ERROR, 'malformed frame'])),
+    );
+    const read = (chunk: Buffer): void => {
+      this.received += chunk.length;
+      hasReported = false;
+      if (!isOver) receiver.write(chunk);
+      handlers.read(!hasReported && !isOver);
+    };
+    this.#socket.on('end', () => handlers.ended());
+    if (rest.length > 0) read(rest);
+    (this.#buffers ?? this.#socket).on('data', read);
   }
 
-  /** Takes the next `end` bytes of the connection. May change them. */
-  read(bytes: Buffer, end: number): void {
-    let at = 0;
-    while (at < end && !this.#isOver) {
-      if (this.#length < 0) at = this.#readHeader(bytes, at, end);
-      if (this.#length >= 0) at = this.#readPayload(bytes, at, end);
+  send(message: Uint8Array): boolean {
+    if (this.outboxBytes + message.length > this.#options.maxOutboxBytes) return false;
+    if (this.#gatherer.gather(message)) return true;
+    if (message.length <= MAX_COPIED_BYTES) this.#writeCopy(BINARY, message);
+    else this.#writeInPlace(message);
+    return true;
+  }
+
+  sendControl(opcode: number, payload: Uint8Array): void {
+    this.#gatherer.flush();
+    this.#writeCopy(opcode, payload);
+  }
+
+  end(): void {
+    this.#gatherer.flush();
+    if (!this.#socket.writableEnded) this.#socket.end(); // a second call makes an error, with its stack, and drops it
+  }
+
+  #frame(opcode: number, payload: Uint8Array, fin = true): Uint8Array[] {
+    return Sender.frame(payload, { opcode, fin, mask: this.#options.isDialled, generateMask, readOnly: true });
+  }
+
+  #writeCopy(opcode: number, payload: Uint8Array): void {
+    this.#socket.write(Buffer.concat(this.#frame(opcode, payload)));
+  }
+
+  /** Writes the message without a copy, in one system call. */
+  #writeInPlace(message: Uint8Array): void {
+    const socket = this.#socket;
+    const step = this.#options.sendsFragments === true ? MARK_BYTES : message.length;
+    socket.cork();
+    for (let at = 0; at < message.length; at += step) {
+      if (at > 0) this.#writeCopy(PONG, MARK);
+      const opcode = at === 0 ? BINARY : CONTINUATION;
+      const isLast = at + step >= message.length;
+      for (const piece of this.#frame(opcode, message.subarray(at, at + step), isLast)) socket.write(piece);
     }
-  }
-
-  #readHeader(bytes: Buffer, from: number, end: number): number {
-    const header = this.#header;
-    for (let at = from; at < end; ) {
-      header[this.#headerLength++] = bytes[at++]!;
-      if (this.#headerLength < 2 || this.#headerLength < headerBytes(header[1]!)) continue;
-      this.#beginFrame(header);
-      this.#headerLength = 0;
-      return at;
-    }
-    return end;
-  }
-
-  #beginFrame(header: Buffer): void {
-    const opcode = header[0]! & OPCODE;
-    let length = header[1]! & ~MASKED;
-    if (length === LENGTH_16) length = header.readUInt16BE(2);
-    else if (length === LENGTH_64) length = header.readUInt32BE(2) * 2 ** 32 + header.readUInt32BE(6);
-    if (!this.#isAllowed(header[0]!, header[1]!)) this.#refuse(CLOSE_PROTOCOL_ERROR, 'malformed frame');
-    else if (opcode === TEXT) this.#refuse(CLOSE_UNSUPPORTED, 'text frame');
-    else if (opcode < CLOSE && this.#partsLength + length > this.#maxMessageBytes)
-      this.#refuse(CLOSE_TOO_BIG, 'message too large');
-    else {
-      this.#length = length;
-      this.#done = 0;
-      this.#mask = this.#isMasked ? header.readInt32LE(this.#headerLength - MASK_BYTES) : 0;
-      if (opcode < CLOSE) this.#isInMessage = true;
-    }
-  }
-
-  #isAllowed(first: number, second: number): boolean {
-    if ((first & RESERVED) !== 0 || second >= MASKED !== this.#isMasked) return false;
-    const opcode = first & OPCODE;
-    if (opcode <= BINARY) return (opcode === CONTINUATION) === this.#isInMessage;
-    return opcode >= CLOSE && opcode <= PONG && first >= FINAL && (second & ~MASKED) <= MAX_SHORT_LENGTH;
-  }
-
-  #readPayload(bytes: Buffer, from: number, end: number): number {
-    const first = this.#header[0]!;
-    const opcode = first & OPCODE;
-    const length = this.#length;
-    const done = this.#done;
-    const to = Math.min(end, from + length - done);
-    if (this.#mask !== 0)
-      for (let at = from; at < to; at++) bytes[at]! ^= this.#mask >>> (8 * ((done + at - from) & 3));
-    this.#done += to - from;
-    const isComplete = this.#done === length;
-    if (isComplete) this.#length = -1;
-    if (opcode >= CLOSE) {
-      bytes.copy(this.#control, done, from, to);
-      if (isComplete) this.#endControl(opcode, length);
-    } else if (first === (FINAL | BINARY) && to - from === length) {
-      this.#isInMessage = false;
-      this.#handlers.message(bytes.subarray(from, to));
-    } else if (from < to || isComplete) {
-      this.#reserve(this.#partsLength + length - done, first >= FINAL);
-      const isInPlace = length > MIN_DIRECT_BYTES && bytes.buffer === this.#parts.buffer;
-      this.#partsLength += isInPlace ? to - from : bytes.copy(this.#parts, this.#partsLength, from, to);
-      if (isComplete && first >= FINAL) this.#endMessage();
-    }
-    return to;
-  }
-
-  /** A pooled buffer has a byte to spare, so that no message covers all of it. */
-  #reserve(needed: number, isAll: boolean): void {
-    if (needed + (this.#isPooled ? 1 : 0) <= this.#parts.length) return;
-    const bytes = isAll ? needed : Math.min(2 * needed, this.#maxMessageBytes);
-    const isPooled = bytes < (this.#isMasked ? MAX_POOLED_BYTES : MAX_POOLED_REPLY_BYTES);
-    const parts = isPooled ? pool.take(bytes + 1) : Buffer.allocUnsafeSlow(bytes);
-    this.#parts.copy(parts, 0, 0, this.#partsLength);
-    this.#release();
-    this.#parts = parts;
-    this.#isPooled = isPooled;
-  }
-
-  #release(): void {
-    if (this.#isPooled) pool.give(this.#parts);
-    this.#parts = NOTHING;
-    this.#isPooled = false;
-  }
-
-  #endMessage(): void {
-    this.#isInMessage = false;
-    this.#handlers.message(this.#parts.subarray(0, this.#partsLength));
-    this.#partsLength = 0;
-    this.#release();
-  }
-
-  #endControl(opcode: number, length: number): void {
-    if (opcode === PING) this.#handlers.ping(this.#control.subarray(0, length));
-    else if (opcode === PONG) this.#handlers.pong();
-    else {
-      const code = length === 0 ? CLOSE_NO_CODE : this.#control.readUInt16BE(0);
-      this.#isOver = true;
-      if (length === 0 || (length > 1 && maySend(code)))
-        this.#handlers.closing(code, this.#control.toString('utf8', 2, length));
-      else this.#refuse(CLOSE_PROTOCOL_ERROR, 'malformed close frame');
-    }
-  }
-
-  #refuse(code: number, reason: string): void {
-    this.#isOver = true;
-    this.#handlers.violated(code, reason);
+    socket.uncork();
   }
 }
-
-/** Whether a close frame may have this code (RFC 6455 §7.4). */
-const maySend = (code: number): boolean =>
-  (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1014) || (code >= 3000 && code <= 4999);

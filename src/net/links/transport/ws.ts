@@ -3,13 +3,10 @@
  * `SocketLink` takes over a connection after the upgrade.
  */
 
-import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { hostAndPort, namesWorker, splitAddress } from '../../address.ts';
-import { WORKER_PROTOCOL } from '../../first-bytes.ts';
+import { RUNTIME } from '../../../base/runtime.ts';
 import { endGently } from '../../lingering-close.ts';
-import { lookup } from '../../name-lookup.ts';
 import { openPort, type Port } from '../../port.ts';
 import { LOOPBACK_ONLY, type Security } from '../../security.ts';
 import type { PortShare } from '../../shared-port.ts';
@@ -17,10 +14,11 @@ import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { explainTls, isAboutCertificates } from '../../tls/explain.ts';
 import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
-import { tunnels } from '../../tunnels.ts';
 import { CLOSE_GOING_AWAY } from './close-codes.ts';
-import { type Framing, type FramingOptions, StreamFraming } from './framing.ts';
+import type { Framing, FramingOptions } from './framing.ts';
 import type { NativeFramings } from './native-framing.ts';
+import { openStream, type Stream } from './open-stream.ts';
+import { ReadBuffers } from './read-buffers.ts';
 import { SocketLink } from './socket-link.ts';
 import type { DialOptions, Link, Listener, ListenOptions } from './transport.ts';
 import {
@@ -35,40 +33,17 @@ import {
   takesWholeMessages,
   upgradeRequest,
 } from './upgrade.ts';
+import { WsFraming } from './ws-frames.ts';
 
 const UPGRADE_TIMEOUT_MILLIS = 5000;
 const CLOSE_MILLIS = 4000;
 const NOT_TAKEN = 'no further file can be opened, or the connection has ended';
-
-/** A server may move, so its certificate is checked for its name in the cluster and not for its host. */
-const anyHost = (): undefined => undefined;
-
-type Stream = Socket | NativeTlsSocket;
 
 export interface Dialling {
   readonly credentials?: Credentials | null;
   /** Without this, no link is native. */
   readonly native?: NativeFramings | null;
   readonly timeoutMillis?: number;
-}
-
-export function openStream(address: string, credentials: Credentials | null, isNative: boolean): Stream {
-  const { host, port } = splitAddress(address);
-  const path = tunnels.get(hostAndPort(address));
-  const end = path === undefined ? { host, port, lookup } : { path };
-  if (credentials === null) return connect(end);
-  const named = isIP(host) === 0 ? { servername: host } : null;
-  // A worker accepts no native links, so it need not hear of that offer.
-  const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
-  if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
-  const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };
-  return connectTls({
-    ...end,
-    ...named,
-    ...offer,
-    secureContext: credentials.context,
-    checkServerIdentity: anyHost,
-  });
 }
 
 /**
@@ -80,15 +55,19 @@ function framingOf(
   native: NativeFramings | null,
   bothAgree: boolean,
   optionsIf: (isNative: boolean) => FramingOptions,
+  buffers: ReadBuffers | null = null,
 ): Framing | null {
   if (stream instanceof NativeTlsSocket) return native!.takeOver(stream, optionsIf(true));
   const taken = bothAgree && !('encrypted' in stream) ? native?.takeOver(stream, optionsIf(true)) : null;
-  return taken ?? new StreamFraming(stream, optionsIf(false));
+  return taken ?? new WsFraming(stream, optionsIf(false), buffers);
 }
 
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  const socket = openStream(options.address, credentials, native !== null);
+  // The addon's TLS reads for itself. Bun and Deno are left to read in their own way.
+  const isNativeTls = native !== null && credentials !== null;
+  const buffers = isNativeTls || RUNTIME !== 'Node.js' ? null : new ReadBuffers();
+  const socket = openStream(options.address, credentials, native !== null, buffers?.onread);
   const key = newKey();
   let link: SocketLink | undefined;
   let failure: DialFailure | undefined;
@@ -105,7 +84,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
   socket.once(credentials === null ? 'connect' : 'secureConnect', () =>
     socket.write(upgradeRequest(options.address, key, native !== null)),
   );
-  readHead(socket, (head) => {
+  readHead(buffers ?? socket, (head) => {
     clearTimeout(late);
     const wrong = failureIn(head, key);
     if (wrong !== null) return fail(wrong.reason, wrong.isRefused);
@@ -128,7 +107,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
       answer: '',
       rest: head!.rest,
     };
-    const framing = framingOf(socket, native, saysNative(head!), () => framingOptions);
+    const framing = framingOf(socket, native, saysNative(head!), () => framingOptions, buffers);
     if (framing === null) return fail(NOT_TAKEN);
     link = new SocketLink(tcpSocketOf(socket), framing, { remote, certified, isPeerNative: saysNative(head!) });
     link.start(options.opened(link));
