@@ -49,7 +49,7 @@ test('one data directory serves the tutorial under tsx, compiled by tsc, and bun
     'server.ts': tutorialFile('server.ts'),
   });
   linkPackage(folder);
-  linkDependencies(folder, ['@hono/node-server', '@types/node', 'hono', 'tsx', 'zod']);
+  linkDependencies(folder, ['@hono/node-server', '@types/node', 'hono', 'zod']);
   const [port = 0, nodePort] = await freePorts(2);
   const environment = { PORT: String(port), ADDRESS: `127.0.0.1:${nodePort}` };
   const sold: string[] = [];
@@ -73,7 +73,7 @@ test('one data directory serves the tutorial under tsx, compiled by tsc, and bun
     assert.doesNotMatch(application.output, /error|not deployed/i);
   }
 
-  await sell('A1', '--import', 'tsx', 'server.ts');
+  await sell('A1', '--import', import.meta.resolve('tsx'), 'server.ts');
 
   const built = await scriptorium(
     'build',
