@@ -32,8 +32,7 @@ import { MemoryWatch } from './health/memory-watch.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { EngineCheckpoints } from './replay/engine-checkpoints.ts';
 import { NODE_MAJOR } from './replay/node-version.ts';
-import type { ReplayGuard } from './replay/replay-guard.ts';
-import type { RunningWorker, StateHost } from './running-worker.ts';
+import type { EngineGuard, RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;
@@ -186,7 +185,7 @@ class EngineHost implements StateHost {
     worker: RunningWorker,
     start: SnapshotBase | null,
     services: MachineHost['observer'],
-    guard: ReplayGuard,
+    guard: EngineGuard,
   ): void {
     this.#base = start;
     this.#services = services;

@@ -13,7 +13,6 @@ import type { WorkerDriver } from './driver.ts';
 import type { StateCopy } from './engine.ts';
 import type { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
-import type { ReplayGuard } from './replay/replay-guard.ts';
 
 export interface RunningWorker {
   readonly options: WorkerIncarnationOptions;
@@ -35,6 +34,12 @@ export interface RunningWorker {
   changeMembers(change: MembershipChange): Promise<void>;
   /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */
   restart(cause: unknown, needs: Index): void;
+}
+
+/** The part of `ReplayGuard` that the host of an engine needs. */
+export interface EngineGuard {
+  /** The engine has found that its state differs from the checkpoint in `entry`. `what` says in what, without users' data. */
+  engineDiffers(entry: Index, what: string): void;
 }
 
 /** What holds the state of a worker: the thread of a state machine, or the server of an engine. */
@@ -60,7 +65,7 @@ export interface StateHost
   /** What a thread would run for this code; null for an engine. Rejects with CODE_MISSING. */
   programOf(code: MachineCode): Promise<Program | null>;
   /** Called once, before the first batch. `start`: the snapshot from which the state was restored. */
-  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: ReplayGuard): void;
+  begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;
   /** Called when the role or the leader may have changed. */
   changed(): void;
 }

@@ -18,8 +18,7 @@ import { encodeNoteBatch } from '../../../wire/batch/batch.ts';
 import { MAX_CHECKPOINT_BYTES } from '../../../wire/batch/replay-note.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { EngineServer } from '../engine.ts';
-import type { RunningWorker } from '../running-worker.ts';
-import type { ReplayGuard } from './replay-guard.ts';
+import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 
 /** The pause before each pass. */
 const PAUSE_MILLIS = 1000;
@@ -29,7 +28,7 @@ const TRANSFER_PAUSE_MILLIS = 1000;
 
 export class EngineCheckpoints implements DriverObserver {
   readonly #worker: RunningWorker;
-  readonly #guard: ReplayGuard;
+  readonly #guard: EngineGuard;
   readonly #server: EngineServer;
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
@@ -43,7 +42,7 @@ export class EngineCheckpoints implements DriverObserver {
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;
 
-  constructor(worker: RunningWorker, guard: ReplayGuard, server: EngineServer) {
+  constructor(worker: RunningWorker, guard: EngineGuard, server: EngineServer) {
     this.#worker = worker;
     this.#guard = guard;
     this.#server = server;

@@ -15,7 +15,7 @@ import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../cor
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
 import type { DriverObserver } from '../driver.ts';
-import type { RunningWorker } from '../running-worker.ts';
+import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
 
 /** Under load, a worker may differ again at once. The pause keeps it from having the leader take one snapshot after another. */
@@ -25,7 +25,7 @@ const REPAIR_MILLIS = 500;
 /** If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it. */
 const REPAIR_SHARE = 1 / 10;
 
-export class ReplayGuard implements DriverObserver {
+export class ReplayGuard implements DriverObserver, EngineGuard {
   readonly #worker: RunningWorker;
   /** False for an engine and for the state machines of this package, which compute alike on every version. */
   readonly dependsOnNodeVersion: boolean;
@@ -102,7 +102,6 @@ export class ReplayGuard implements DriverObserver {
     if (this.#made.length > 0) this.#made = this.#made.filter(({ index }) => index > driver.applied);
   }
 
-  /** The engine has found that its state differs from the checkpoint in `entry`. `what` says in what, without users' data. */
   engineDiffers(entry: Index, what: string): void {
     const { options } = this.#worker;
     if (options.poison.voidsCheckpoint(entry)) return;
