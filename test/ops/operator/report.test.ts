@@ -10,7 +10,7 @@ import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-test('a report has what was found, but no text of errors that may quote commands, and no digests', async () => {
+test('a report has what was found, but no text of errors that may quote commands, no digests and no settings', async () => {
   const directory = temporaryDirectory();
   const path = join(directory, 'report.json');
   const slow = alarm('slow-disk', {
@@ -24,6 +24,7 @@ test('a report has what was found, but no text of errors that may quote commands
     snapshots: { lastError: 'BAD_SNAPSHOT: hunter2', failures: 1, logBytes: null },
     deploy: { wanted: 'ab', refusal: 'hunter2' },
     digests: [{ index: 5, digest: 'hunter2' }],
+    machineSettings: { owner: 'hunter2' },
     ...servicesStatus(
       ['logs', 'mail'].map((name) => [name, { figures: { count: 3, last: { name: 'hunter2' } }, lines: ['hunter2'] }]),
     ),

@@ -30,6 +30,7 @@ function withoutQuotes(worker: WorkerStatus): object {
     ...rest,
     ...Object.fromEntries(TOP_LEVEL_FIGURES.map((name) => [name, numbersIn(figuresOf(worker, name))])),
     services: numbersIn(worker.services),
+    machineSettings: undefined, // they are the user's data; the hash `code` shows whether workers have the same
     alarms: undefined, // the report lists them once, without the texts of errors
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
