@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { ReadBuffers } from '../../../src/net/links/transport/read-buffers.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
-import { dial, LIMITS, type Limits, rawUpgraded, Server } from './ends.ts';
+import { dial, type End, LIMITS, type Limits, rawUpgraded, Server } from './ends.ts';
 
 const transport = await selectTransport('ws');
 
@@ -33,6 +33,34 @@ test('N16: a large frame that arrives byte by byte closes the link with 1008', a
   socket.write(Buffer.of(0x82, 0x80 | 126, 0x10, 0, 0, 0, 0, 0));
   await far.until(({ closes, frames }) => closes.length + frames.length > 0);
   assert.equal(far.closes[0]?.code, 1008);
+});
+
+/** Sends the largest frame that the server takes. Each piece leaves when the one before has been read. */
+async function sendInPieces(context: TestContext, pieceBytes: number): Promise<End> {
+  const maxFrameBytes = 256 * 1024;
+  const server = await serve(context, { ...LIMITS, maxFrameBytes });
+  const socket = await rawUpgraded(server.listener.port);
+  const far = await server.next();
+  let leftBytes = maxFrameBytes;
+  far.partial = () => {
+    socket.write(Buffer.alloc(Math.min(pieceBytes, leftBytes)));
+    leftBytes -= pieceBytes;
+  };
+  const header = Buffer.of(0x82, 0x80 | 127, ...new Uint8Array(12));
+  header.writeUInt32BE(maxFrameBytes, 6);
+  socket.setNoDelay().resume().write(header);
+  await far.until(({ closes, frames }) => closes.length + frames.length > 0);
+  return far;
+}
+
+test('the largest frame is delivered if each read brings one full TCP segment', async (context) => {
+  const { frames } = await sendInPieces(context, 1200);
+  assert.equal(frames[0]?.length, 256 * 1024);
+});
+
+test('N16: the largest frame closes the link with 1008 if each read brings much less than a TCP segment', async (context) => {
+  const { closes } = await sendInPieces(context, 512);
+  assert.equal(closes[0]?.code, 1008);
 });
 
 test('messages that diallers keep stay intact while they read on into the same memory', async (context) => {

@@ -17,11 +17,14 @@ const MARK = new Uint8Array(1);
 
 /**
  * Every piece of a message costs memory besides its bytes, so the pieces are bounded too. A fragment keeps its whole chunk
- * alive; our diallers make none below `MARK_BYTES`. A chunk costs about as much as `MIN_MEAN_CHUNK_BYTES`, which is less
- * than any TCP segment carries.
+ * alive; our diallers make none below `MARK_BYTES`.
+ *
+ * Chunks also cost time. `ws` joins them without a pause, and that takes disproportionately long when they are very many. A
+ * leader that stands still for so long loses its lead. `MIN_MEAN_CHUNK_BYTES` keeps them few, and is less than a full TCP
+ * segment carries on a path with the smallest packets that IPv6 allows.
  */
 const SPARE_PIECES = 64;
-const MIN_MEAN_CHUNK_BYTES = 256;
+const MIN_MEAN_CHUNK_BYTES = 1024;
 
 /** The close code and the reason for an error of `ws`, by its documented `code`. Every other error is a malformed frame. */
 const VIOLATIONS: Readonly<Record<string, readonly [code: number, reason: string]>> = {
