@@ -122,6 +122,25 @@ test('a library finds the environment empty', async () => {
   assert.equal(await priceIn(at('shop.mjs')), ',,string');
 });
 
+const WAYS_TO_THE_PROCESS = [
+  'const host = process;',
+  'const host = { ...globalThis.process };',
+  "import host from 'node:process';",
+  "import * as host from 'process';",
+  "import { env, version } from 'node:process'; const host = { env, version };",
+  "const host = require('process');",
+];
+
+for (const line of WAYS_TO_THE_PROCESS)
+  test(`a library finds the environment empty, and the rest of the process as it is, after: ${line}`, async () => {
+    assert.ok(process.env.PATH);
+    const at = project({
+      'node_modules/prices/index.js': `${line} export const seen = () => [host.env.PATH, host.version].join();`,
+      'shop.mjs': `${IMPORT} import { seen } from 'prices'; export default ${shop('seen()')};`,
+    });
+    assert.equal(await priceIn(at('shop.mjs')), `,${process.version}`);
+  });
+
 test('a module that listens through a library is refused when it is loaded', async () => {
   const at = project({
     'node_modules/web/index.js': "exports.serve = () => require('node:http').createServer().listen(0);",

@@ -12,7 +12,14 @@ import { restoreNonBlocking } from '../../base/line-output.ts';
 import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE, runtimeOf } from './code.ts';
 import { isBuiltModule, printBuiltModule, readBuiltModule } from './programs/built-machine.ts';
 import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
-import { checkHostAccess, type Import, MARK_HOST_GLOBALS, UNMARK_HOST_GLOBALS } from './programs/host-access.ts';
+import {
+  checkHostAccess,
+  type Import,
+  MARK_HOST_GLOBALS,
+  PROCESS_AS_GLOBAL,
+  PROCESS_MODULE,
+  unmarkHostGlobals,
+} from './programs/host-access.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
 import { checkOwnModule, wrongPlace } from './programs/own-module.ts';
 
@@ -49,35 +56,51 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const directory = dirname(entry);
     const packages = new Map<string, NativePackage>();
     const imports: Import[] = [];
-    const { outputFiles, metafile } = await esbuild.build({
-      ...SETTINGS,
-      absWorkingDir: directory,
-      entryPoints: [entry],
-      plugins: [noteImports(imports), externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
-    });
-    const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
-    const built = { text: withoutPaths(output('.js'), Object.keys(metafile.inputs)), map: output('.js.map') };
+    const plugins = [noteImports(imports), externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])];
+    const { hasExports, ...built } = await joinFiles(esbuild, entry, plugins);
     checkOwnModule(entry, built.text);
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
-    if (Object.values(metafile.outputs).every(({ exports }) => exports.length === 0))
-      throw wrongPlace(entry, `${entry} does not export its state machine`);
+    if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
+    // Only now is the machine known to be a typed one, whose libraries must not reach the environment through an import either.
+    const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
+    const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, by which a formatter would make new code. So the text is printed
     // without any, and then in one layout. Bundles without a runtime keep theirs: their hashes are in the logs of state machines
     // that have no snapshot, and so cannot be deployed again.
-    const dense = await printAgain(esbuild, built.text, built.map, {
+    const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,
     });
     checkHostAccess(dense, imports, directory);
     // Dense text will not do: a failing `assert` of Node.js 24 parses its line, and throws a SyntaxError if that begins in a template.
-    const { code, map } = await printAgain(esbuild, dense.code, dense.map, { define: UNMARK_HOST_GLOBALS });
+    const { code, map } = await printAgain(esbuild, dense.code, dense.map, unmarkHostGlobals(dense.code));
     const text = runtime.seal(code);
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };
   } finally {
     await esbuild.stop();
     restoreNonBlocking();
   }
+}
+
+/** Has esbuild join the module with all that it imports. */
+async function joinFiles(
+  esbuild: typeof Esbuild,
+  entry: string,
+  plugins: Esbuild.Plugin[],
+): Promise<{ text: string; map: string; hasExports: boolean }> {
+  const { outputFiles, metafile } = await esbuild.build({
+    ...SETTINGS,
+    absWorkingDir: dirname(entry),
+    entryPoints: [entry],
+    plugins,
+  });
+  const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
+  return {
+    text: withoutPaths(output('.js'), Object.keys(metafile.inputs)),
+    map: output('.js.map'),
+    hasExports: Object.values(metafile.outputs).some(({ exports }) => exports.length > 0),
+  };
 }
 
 /** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
@@ -191,7 +214,7 @@ function printAgain(
   esbuild: typeof Esbuild,
   text: string,
   map: string,
-  options: Pick<Esbuild.TransformOptions, 'minifyWhitespace' | 'define'>,
+  options: Pick<Esbuild.TransformOptions, 'minifyWhitespace' | 'define' | 'banner'>,
 ): Promise<{ code: string; map: string }> {
   const { target, sourcemap, sourcesContent, legalComments, logLevel } = SETTINGS;
   const withMap = `${text}//# sourceMappingURL=data:application/json;base64,${Buffer.from(map).toString('base64')}`;

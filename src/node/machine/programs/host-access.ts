@@ -12,6 +12,7 @@
 import { isBuiltin, SourceMap } from 'node:module';
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Esbuild } from './esbuild.ts';
 
 const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
 const GLOBAL_OBJECTS = ['globalThis', 'global'];
@@ -37,11 +38,38 @@ const MARKED_USE = /(typeof )?\b__host\d_(\w+)(?:\??\.(\w+))?/g;
  */
 export const MARK_HOST_GLOBALS = Object.fromEntries(MARKS.map(({ written, mark }) => [written, mark]));
 
-/** For the option `define`: takes the marks away again, and gives libraries their empty environment. */
-export const UNMARK_HOST_GLOBALS = Object.fromEntries([
-  ...MARKS.map(({ written, mark }) => [mark, written]),
-  ...MARKS.filter(({ name }) => name === 'process').map(({ mark }) => [`${mark}.env`, '{}']),
-]);
+const PROCESS_VIEW = '__processWithoutEnvironment';
+const DECLARE_PROCESS_VIEW = `var ${PROCESS_VIEW} = new Proxy(process, { get: (real, key) => key === "env" ? {} : real[key] });`;
+
+/**
+ * Options of esbuild that take the marks away again, and give libraries their empty environment. Where the text says
+ * `process.env`, that is simply replaced. A library may also pass `process` on as a value, as in `const { env } = process`.
+ * Its bundle then gets a view of the process in which `env` is empty.
+ */
+export function unmarkHostGlobals(marked: string): { define: Record<string, string>; banner: string } {
+  const needsView = [...marked.matchAll(MARKED_USE)].some(
+    ([, isTypeOf, name, property]) => name === 'process' && property === undefined && isTypeOf === undefined,
+  );
+  const define: Record<string, string> = {};
+  for (const { name, written, mark } of MARKS) {
+    define[mark] = name === 'process' && needsView ? PROCESS_VIEW : written;
+    if (name === 'process') define[`${mark}.env`] = '{}';
+  }
+  return { define, banner: needsView ? DECLARE_PROCESS_VIEW : '' };
+}
+
+/** The names by which Node.js gives out the global `process` as a module. */
+export const PROCESS_MODULE = /^(node:)?process$/;
+
+/** A plugin that answers an import of that module with the global, so that the same marks and the same view apply to it. */
+export const PROCESS_AS_GLOBAL: Esbuild.Plugin = {
+  name: 'process',
+  setup(build) {
+    // By this path, `checkHostAccess` takes it for a library.
+    build.onResolve({ filter: PROCESS_MODULE }, () => ({ path: 'host/node_modules/process', namespace: 'process' }));
+    build.onLoad({ filter: /^/, namespace: 'process' }, () => ({ contents: 'module.exports = process;' }));
+  },
+};
 
 /** One `import` or `require` in a file of the bundle. */
 export interface Import {
