@@ -495,8 +495,9 @@ export class MachineHost {
   }
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
+    // Not the URL of the module: a machine that was built beforehand has no file there.
     this.#close(
-      new ScriptoriumError(code, `the state machine ${this.#options.module.href} cannot be loaded: ${reason}`, {
+      new ScriptoriumError(code, `the state machine ${this.library.own.file} cannot be loaded: ${reason}`, {
         outcome: 'not-executed',
       }),
     );

@@ -77,6 +77,12 @@ test('a machine that was built beforehand takes settings as its source does', as
     await assert.rejects(startNode({ directory, machine: built, logger }), /shop needs settings/);
   });
 
+  await context.test('and is named in the refusal by its source, not by a path at which there is no file', async () => {
+    // @ts-expect-error: the price is a number
+    const starting = startNode({ directory, machine: built, settings: { priceCents: '5' }, logger });
+    await assert.rejects(starting, { message: /^the state machine shop\.js cannot be loaded: / });
+  });
+
   await context.test('and deploys a change of them over the data of its source', async () => {
     const first = await startNode({ directory, machine: shop, settings: { priceCents: 5 }, logger });
     await first.commands.buy(undefined, LONG_DEADLINE).finally(() => first.stop());
