@@ -217,6 +217,8 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
     ...nested((machine, path) =>
       isEngine(machine as object) ? checkEngine(machine as Engine) : checkMachine(machine, path),
     ),
+    // A URL is an object too, and `startNode` takes one here.
+    accepts: (machine) => OBJECT.accepts(machine) && !(machine instanceof URL),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),
   services: nested(checkServices),

@@ -75,6 +75,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
       workerOptions,
       [{ machine: { module: './m.js' } }, /^machine\.module: '\.\/m\.js' is not allowed; give a URL, such as /],
       [{ machine: { module: new URL('file:///m.js'), name: 'm' } }, /^machine\.name: .* in its own code/],
+      [{ machine: new URL('file:///m.js') }, /^machine: .*give an object such as \{ module: /s],
       [{ machine: './m.js' }, /^machine: .*give an object such as \{ module: /],
       [{ machine: { ...NAMED_LOGS, setting: 1 } }, /^machine\.setting: unknown option \(nearest: settings\)/],
       [{ machine: undefined }, /^machine: it is missing/],
