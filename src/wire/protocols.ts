@@ -29,6 +29,8 @@ export const SINCE: {
   readonly restoreMarks: number;
   /** Also of the settings in a swap, which always follow a query. */
   readonly previews: number;
+  /** Of a bundle with settings. An older worker finds its hash wrong, and does not run it. */
+  readonly machineSettings: number;
 } = {
   frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releasePacks: 19, keepSettings: 19 },
   changes: { archive: 19 },
@@ -36,6 +38,7 @@ export const SINCE: {
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
   restoreMarks: 19,
   previews: 19,
+  machineSettings: 19,
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */

@@ -1,15 +1,17 @@
 /** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
-import { PROTOCOL_MIN, protocolOfConfiguration } from '../../../wire/protocols.ts';
+import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/protocols.ts';
 import { type Facts, idOf, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-function goingBack({ cluster: { configuration } }: Facts, newest: number): string {
+function goingBack({ cluster: { configuration, workers } }: Facts, newest: number): string {
   if (configuration === null) return 'whether going back is possible is not known';
   const needed = protocolOfConfiguration(configuration);
-  return needed < newest
-    ? `going back to protocol ${needed} is possible`
-    : `the log needs protocol ${needed}, so there is no going back to an older one`;
+  if (needed >= newest) return `the log needs protocol ${needed}, so there is no going back to an older one`;
+  const hasSettings = workers.some(({ machineSettings }) => machineSettings !== undefined);
+  if (hasSettings && needed < SINCE.machineSettings)
+    return `the state machine has settings, so workers of protocol ${needed} cannot run it`;
+  return `going back to protocol ${needed} is possible`;
 }
 
 export function checkProtocols(facts: Facts): readonly Alarm[] {
