@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
 import { GroupJudge } from '../../../src/tools/stress/logs/group-judge.ts';
 import { messageOf } from '../../../src/tools/stress/logs/messages.ts';
-import { StreamJudge } from '../../../src/tools/stress/logs/stream-judge.ts';
+import { START, StreamJudge } from '../../../src/tools/stress/logs/stream-judge.ts';
 
 const finds = (what: RegExp, run: () => unknown): void =>
   assert.throws(run, (error) => error instanceof WrongAnswer && what.test(error.message));
@@ -29,6 +29,14 @@ describe('the judge of a stream', () => {
     it.gone(1);
     it.forget(2);
     it.beginRead()(it.read(1, [a(2), a(3)]));
+  });
+
+  test('cannot place the answer to a read from the start once the stream may be trimmed', () => {
+    const it = judge();
+    assert.equal(it.canPlace(START), true);
+    it.mayTrim(2);
+    assert.equal(it.canPlace(START), false);
+    assert.equal(it.canPlace({ position: 1, offset: START.offset }), true, 'a live read that began before goes on');
   });
 
   test('finds a gap', () => finds(/lost or out of order/, () => judge().read(0, [a(1), a(3)])));

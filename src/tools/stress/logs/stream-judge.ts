@@ -77,6 +77,14 @@ export class StreamJudge {
     this.#mayBeTrimmed = Math.max(this.#mayBeTrimmed, position);
   }
 
+  /**
+   * Whether the messages that have just come for this bookmark begin at its position. The offset of `START` means the oldest
+   * message that is left. So after a trim, the server answers it with later messages, and does not say how many it has left out.
+   */
+  canPlace({ position, offset }: Bookmark): boolean {
+    return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;
+  }
+
   /** A reader at this position was told that what it wants was trimmed. */
   gone(position: number): void {
     if (position >= this.#mayBeTrimmed) this.#fail(`lost: position ${position} is gone, and nobody has trimmed it`);

@@ -269,23 +269,23 @@ class StreamsWorkload implements Workload {
       const options = { url: urlOf(worker, one), offset: from.offset, live, backoffOptions: BACKOFF };
       const response = await stream<Message>({ ...options, signal: ending.signal });
       let { position } = from;
-      await new Promise<void>((resolve, reject) => {
+      return await new Promise<Ending>((resolve, reject) => {
         // The client may call this later than it closes the response.
-        response.closed.then(() => live !== false && resolve(), reject);
-        ending.signal.addEventListener('abort', () => resolve());
+        response.closed.then(() => live !== false && resolve('done'), reject);
+        ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
           if (ending.signal.aborted) return;
+          if (!one.judge.canPlace({ position, offset: from.offset })) return resolve('gone');
           try {
             position = one.judge.read(position, items);
             onBatch({ position, offset }, upToDate);
             this.#clients.progressed();
-            if (live === false) resolve();
+            if (live === false) resolve('done');
           } catch (error) {
             reject(error);
           }
         });
       });
-      return 'done';
     } catch (error) {
       return await endingOf(one, error);
     } finally {
