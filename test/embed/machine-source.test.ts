@@ -141,6 +141,24 @@ for (const line of WAYS_TO_THE_PROCESS)
     assert.equal(await priceIn(at('shop.mjs')), `,${process.version}`);
   });
 
+for (const source of ['webpack://prices/./index.js', '../../../src/index.ts'])
+  test(`a library is not refused as the user's code because its source map names ${source}`, async () => {
+    const at = project({
+      'node_modules/prices/index.js': 'exports.price = process.env.PATH ? 2 : 1;\n//# sourceMappingURL=index.js.map',
+      'node_modules/prices/index.js.map': JSON.stringify({ version: 3, sources: [source], mappings: 'AAAA' }),
+      'shop.mjs': `${IMPORT} import { price } from 'prices'; export default ${shop('price')};`,
+    });
+    assert.equal(await priceIn(at('shop.mjs')), 1);
+  });
+
+test('a machine that is installed as a package may not read process.env in any folder of that package', async () => {
+  const at = project({
+    'node_modules/@acme/shop/config/price.mjs': 'export const price = process.env.PRICE;',
+    'node_modules/@acme/shop/rules/shop.mjs': `${IMPORT} import { price } from '../config/price.mjs'; export default ${shop('price')};`,
+  });
+  await assert.rejects(sourceOf(at('node_modules/@acme/shop/rules/shop.mjs')), /uses process\.env \(.*price\.mjs:1\)/);
+});
+
 test('a module that listens through a library is refused when it is loaded', async () => {
   const at = project({
     'node_modules/web/index.js': "exports.serve = () => require('node:http').createServer().listen(0);",

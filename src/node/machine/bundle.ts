@@ -15,6 +15,7 @@ import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
 import {
   checkHostAccess,
   type Import,
+  ignoreMapsOfLibraries,
   MARK_HOST_GLOBALS,
   PROCESS_AS_GLOBAL,
   PROCESS_MODULE,
@@ -56,7 +57,12 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const directory = dirname(entry);
     const packages = new Map<string, NativePackage>();
     const imports: Import[] = [];
-    const plugins = [noteImports(imports), externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])];
+    const plugins = [
+      noteImports(imports),
+      externals(directory, packages),
+      ...(onPath ? [reportPaths(onPath)] : []),
+      ignoreMapsOfLibraries(directory),
+    ];
     const { hasExports, ...built } = await joinFiles(esbuild, entry, plugins);
     checkOwnModule(entry, built.text);
     const runtime = await runtimeOf(built);

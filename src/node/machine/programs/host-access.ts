@@ -9,6 +9,7 @@
  * The user's own files are refused. Libraries often look at the environment for a switch such as `NODE_ENV`, so they are let
  * through, and find it empty on every host. This catches mistakes; it is no sandbox.
  */
+import { readFileSync } from 'node:fs';
 import { isBuiltin, SourceMap } from 'node:module';
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -71,6 +72,32 @@ export const PROCESS_AS_GLOBAL: Esbuild.Plugin = {
   },
 };
 
+const EMPTY_MAP = btoa(JSON.stringify({ version: 3, sources: [], mappings: '' }));
+
+/**
+ * Keeps esbuild from following the source maps that libraries ship. Those may name any place, such as `webpack://library/index.js`,
+ * and the library would then pass for the user's own code.
+ */
+export function ignoreMapsOfLibraries(directory: string): Esbuild.Plugin {
+  const setup = (build: Esbuild.PluginBuild): void => {
+    build.onLoad({ filter: /\/node_modules\/.*\.[cm]?js$/, namespace: 'file' }, ({ path }) => {
+      if (!isLibrary(path, directory)) return undefined;
+      const text = readFileSync(path, 'utf8');
+      // Only the last such comment counts, and an empty map is the same as none.
+      const contents = `${text}\n//# sourceMappingURL=data:application/json;base64,${EMPTY_MAP}`;
+      return text.includes('sourceMappingURL=') ? { contents, loader: 'default' } : undefined;
+    });
+  };
+  return { name: 'maps', setup };
+}
+
+/** `directory` is that of the machine's module. A machine may itself be installed as a package, whose files are then no library. */
+function isLibrary(path: string, directory: string): boolean {
+  const ownPackage = /^.*\/node_modules\/(@[^/]+\/)?[^/]+\//.exec(`${directory}/`)?.[0];
+  const rest = ownPackage !== undefined && path.startsWith(ownPackage) ? path.slice(ownPackage.length - 1) : path;
+  return rest.includes('/node_modules/');
+}
+
 /** One `import` or `require` in a file of the bundle. */
 export interface Import {
   readonly specifier: string;
@@ -87,10 +114,9 @@ export function checkHostAccess(
   imports: readonly Import[],
   directory: string,
 ): void {
-  // A machine may itself be installed as a package, so only what is in `node_modules` as seen from the module is a library.
-  const isLibrary = (path: string): boolean => path.replace(`${directory}/`, '/').includes('/node_modules/');
   for (const { specifier, importer } of imports)
-    if (isBuiltin(specifier) && !HARMLESS_MODULES.test(specifier) && !isLibrary(importer)) refuse(specifier, importer);
+    if (isBuiltin(specifier) && !HARMLESS_MODULES.test(specifier) && !isLibrary(importer, directory))
+      refuse(specifier, importer);
 
   let map: SourceMap | undefined;
   for (const [lineIndex, line] of marked.code.split('\n').entries())
@@ -101,7 +127,7 @@ export function checkHostAccess(
       const source = map.findEntry(lineIndex, index + (isTypeOf?.length ?? 0));
       if (!('originalSource' in source)) continue;
       const path = resolve(directory, decodeURIComponent(source.originalSource));
-      if (isLibrary(path)) continue;
+      if (isLibrary(path, directory)) continue;
       refuse(property === undefined ? name : `${name}.${property}`, `${path}:${source.originalLine + 1}`);
     }
 }
