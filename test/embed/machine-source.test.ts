@@ -9,7 +9,9 @@ import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
 import { TYPED_QUERY } from '../../src/apps/typed/format/calls.ts';
 import { buildMachine } from '../../src/embed/build-machine.ts';
 import { sourceOf } from '../../src/embed/machine-source.ts';
+import { type Bundle, namingCommand } from '../../src/node/machine/code.ts';
 import { MachineHost } from '../../src/node/machine/host.ts';
+import { CodeLibrary } from '../../src/node/machine/programs/library.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
 import { linkPackage } from '../cli/document-programs.ts';
@@ -179,6 +181,34 @@ test('a machine that a helper has made is taken from the module that has called 
 test('a machine is refused if its module defines another, which workers might take for it', async () => {
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop('1')}; export const next = ${shop('2')};` });
   await assert.rejects(sourceOf((await import(at('shop.mjs').href)).next), /defines 2 state machines/);
+});
+
+const BESIDE_THE_MACHINE = {
+  'another from the same loop': `const [first, second] = [1, 2].map((price) => ${shop('price')});
+    export { first as default, second };`,
+  'another from a second file': `export { default } from './first.mjs'; export const second = ${shop('2')};`,
+  'a function': `export default () => ''; export const second = ${shop('2')};`,
+};
+
+for (const [what, text] of Object.entries(BESIDE_THE_MACHINE))
+  test(`a worker refuses a module that exports a machine by name, and by default ${what}`, async () => {
+    const at = project({ 'first.mjs': `${IMPORT} export default ${shop('1')};`, 'shop.mjs': `${IMPORT} ${text}` });
+    await assert.rejects(priceIn(at('shop.mjs')), { code: 'BAD_OPTION', message: /export exactly one machine/ });
+  });
+
+test('code in the log that exports two machines still runs its default export', async () => {
+  const at = project({
+    'old.mjs': `${IMPORT} export default ${shop('1')}; export const second = ${shop('2')};`,
+    'shop.mjs': `${IMPORT} export default ${shop('3')};`,
+  });
+  const logged = await CodeLibrary.open({ module: at('old.mjs') });
+  const host = await MachineHost.start({ module: at('shop.mjs') });
+  host.library.fetch = async (code) => (await logged.programOf(code)) as Bundle;
+  const [answer] = await host
+    .swap(namingCommand('old.mjs', logged.own), 2)
+    .then(() => host.read([bytesOf(TYPED_QUERY.query, 'price')]))
+    .finally(() => host.stop());
+  assert.equal(seen(answer as Uint8Array)[1], 1);
 });
 
 test('a machine is refused if its file has changed since it was imported', async () => {

@@ -15,6 +15,7 @@ import { allowLateWork, forbidLateWork } from './late-work.ts';
 import { type Mailbox, receive } from './mailbox.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { MemoryMeter, type StateKind } from './memory/memory-meter.ts';
+import { NO_MACHINE_EXPORTED } from './programs/exported-machine.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
@@ -252,10 +253,11 @@ const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'stri
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
-async function create({ program, home, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
+async function create({ kind, program, home, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
   allowLateWork();
   try {
-    const machine = checked(await loadProgram(program, home), decodeSettings(settingsTextOf(program)));
+    const factory = await loadProgram(program, home, kind === 'swap');
+    const machine = checked(factory, decodeSettings(settingsTextOf(program)));
     return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {
     forbidLateWork();
@@ -273,8 +275,7 @@ function whyUnserved({ requiredServices, report }: StateMachine, services: LoadT
 }
 
 function checked(factory: unknown, settings: MachineSettings): StateMachine | string {
-  if (typeof factory !== 'function')
-    return 'it has no state machine factory as its default export, and not exactly one export that defineMachine has made';
+  if (typeof factory !== 'function') return NO_MACHINE_EXPORTED;
   let machine: StateMachine;
   try {
     machine = (factory as StateMachineFactory)(settings);

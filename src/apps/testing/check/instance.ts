@@ -5,7 +5,7 @@ import { decodeSettings } from '../../../base/machine-settings.ts';
 import { HOST_REQUIRE } from '../../../node/machine/code.ts';
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
-import { exportedMachine } from '../../../node/machine/programs/exported-machine.ts';
+import { exportedMachine, NO_MACHINE_EXPORTED } from '../../../node/machine/programs/exported-machine.ts';
 import { loadProgram } from '../../../node/machine/programs/load.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { refusalCount } from '../../typed/runtime/ambient.ts';
@@ -131,6 +131,6 @@ export function quickLoader(setup: Setup): Loader {
 }
 
 function moduleOf(factory: unknown, settings: string | undefined): Module {
-  if (typeof factory !== 'function') throw new TypeError('its module exports no state machine, or several');
+  if (typeof factory !== 'function') throw new TypeError(`its module cannot be loaded: ${NO_MACHINE_EXPORTED}`);
   return Object.assign(() => factory(decodeSettings(settings)), factory);
 }

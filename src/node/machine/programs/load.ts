@@ -14,10 +14,10 @@ let loads = 0;
 
 /**
  * Returns the state machine that is exported by a new instance of a bundle. It replaces globals, so call it in a thread of its own.
- * `home`: URL of the module, from where native packages are looked for.
+ * `home`: URL of the module, from where native packages are looked for. `mayBeLogged`: as for `exportedMachine`.
  * @throws What the module's top level throws.
  */
-export async function loadProgram(program: Program, home: string): Promise<unknown> {
+export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {
   if ('module' in program) return (await import(program.module)).default;
   const path = fileURLToPath(home);
   const directory = dirname(existsSync(path) ? realpathSync(path) : path);
@@ -28,7 +28,7 @@ export async function loadProgram(program: Program, home: string): Promise<unkno
   const source = Buffer.from(`${program.text}\n// ${++loads}\n//# sourceURL=${name}`).toString('base64');
   const load = () => import(`data:text/javascript;base64,${source}`);
   const runtime = await runtimeOf(program);
-  return exportedMachine(await (runtime?.load(program.text, load) ?? load()));
+  return exportedMachine(await (runtime?.load(program.text, load) ?? load()), mayBeLogged);
 }
 
 /** Adds the remedy to the error of a bundle that has looked for a file beside its module. */
