@@ -6,10 +6,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../base/errors.ts';
 import { optionsCheck, required, rule } from '../base/options.ts';
 import { bundleModule } from '../node/machine/bundle.ts';
+import { runtimeOf } from '../node/machine/code.ts';
 import { isBuiltModule, printBuiltModule } from '../node/machine/programs/built-machine.ts';
 import type { BuildMachineOptions, BuildMachineResult } from './build-machine.ts';
 
 const DECLARATIONS_FIRST_LINE = '// The types of a state machine, made by `scriptorium build`.\n';
+/** The two ways in which esbuild prints a default export. */
+const DEFAULT_EXPORT = /^export default |^ {2}\S+ as default,?$/m;
 
 const PATH = required(
   rule('a path or a file URL', (value) =>
@@ -32,6 +35,9 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
     refuseToReplace(declarations);
 
   const bundle = await bundleModule(pathToFileURL(source));
+  // A build does not run the module. But a wrong file, such as a helper's, should not pass until the release is started.
+  if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
+    throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; name the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });
   await replaceFile(declarations, printDeclarations(relative(dirname(out), source)));
   await replaceFile(out, printBuiltModule(bundle, basename(source)));

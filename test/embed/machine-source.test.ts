@@ -293,6 +293,18 @@ test('a build replaces what an earlier one has written, and no other file', asyn
   assert.deepEqual([readFileSync(at('own.js'), 'utf8'), readFileSync(at('typed.d.ts'), 'utf8')], ['mine', 'mine']);
 });
 
+test('a build refuses a module that has no machine, and takes a machine of bytes in both kinds of module', async () => {
+  const factory = '() => ({ apply() {}, read() {} })';
+  const at = project({
+    'prices.mjs': 'export const price = 1;',
+    'bytes.mjs': `export default ${factory}; export const price = 1;`,
+    'bytes.cjs': `module.exports = ${factory};`,
+  });
+  await assert.rejects(buildMachine({ module: at('prices.mjs'), out: at('built.mjs') }), /has no state machine/);
+  assert.ok(!existsSync(at('built.mjs')));
+  for (const file of ['bytes.mjs', 'bytes.cjs']) await buildMachine({ module: at(file), out: at('built.mjs') });
+});
+
 test('code that has the secret is refused', async () => {
   const secret = 'f'.repeat(64);
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop(`'${secret}'`)};` });
