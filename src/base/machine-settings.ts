@@ -53,6 +53,13 @@ export function encodeSettings(settings: unknown, name = 'settings'): string | u
 export const decodeSettings = (text: string | undefined): MachineSettings =>
   JSON.parse(text ?? NONE, (_key, value) => Object.freeze(value));
 
+/**
+ * Returns the argument of a state machine's factory. Without settings that is undefined and not `{}`, so that a default of its
+ * parameter applies. Code that is in a log already was called so, and must answer as it did then.
+ */
+export const factoryArgumentOf = (text: string | undefined): MachineSettings | undefined =>
+  text === undefined ? undefined : decodeSettings(text);
+
 /** Whether `encodeSettings` could have written this. Ask it of everything that comes from a peer, a client or a disk. */
 export function isEncodedSettings(text: unknown): text is string {
   try {

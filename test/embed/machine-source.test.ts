@@ -276,6 +276,21 @@ test('a built machine that was changed is refused, as a value and as a file', as
   await assert.rejects(sourceOf(at('built.mjs')), refusal);
 });
 
+for (const [settings, step] of [
+  [undefined, '2'],
+  [{}, '2'],
+  [{ step: 3 }, '3'],
+] as const)
+  test(`a factory of bytes whose parameter has a default gets the step ${step} for the settings ${JSON.stringify(settings)}`, async () => {
+    const at = project({
+      'bytes.mjs':
+        'export default ({ step } = { step: 2 }) => ({ apply() {}, read: () => Buffer.from(String(step)) });',
+    });
+    const host = await MachineHost.start({ module: at('bytes.mjs'), settings });
+    const [answer] = await host.read([Buffer.from('step')]).finally(() => host.stop());
+    assert.equal(String(Buffer.from(answer as Uint8Array)), step);
+  });
+
 test('a module that was built in the format 1 is still read', async () => {
   const golden = new URL('../../../test/golden/machines/built-machine-v1.txt', import.meta.url);
   const host = await MachineHost.start({ module: golden });

@@ -91,6 +91,6 @@ export interface StateMachine {
 
 /**
  * The default export of a state machine's module: creates it in its initial state. `settings` is the frozen object that the log
- * records with this code, or `{}`. To refuse the settings, throw.
+ * records with this code, or undefined if there are none. To refuse the settings, throw.
  */
 export type StateMachineFactory = (settings: unknown) => StateMachine;

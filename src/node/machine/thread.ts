@@ -4,7 +4,7 @@ import { constants, getPriority, setPriority } from 'node:os';
 import { types } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import { isScriptoriumError } from '../../base/errors.ts';
-import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
+import { factoryArgumentOf, type MachineSettings } from '../../base/machine-settings.ts';
 import { nameThread, THREAD_NAMES } from '../../net/status/threads.ts';
 import { receiveBlocks } from './block-feed.ts';
 import { settingsTextOf } from './code.ts';
@@ -257,7 +257,7 @@ async function create({ kind, program, home, services }: LoadTask | SwapTask): P
   allowLateWork();
   try {
     const factory = await loadProgram(program, home, kind === 'swap');
-    const machine = checked(factory, decodeSettings(settingsTextOf(program)));
+    const machine = checked(factory, factoryArgumentOf(settingsTextOf(program)));
     return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {
     forbidLateWork();
@@ -274,7 +274,7 @@ function whyUnserved({ requiredServices, report }: StateMachine, services: LoadT
   return `it requires the service ${missing}, which this worker lacks; start every worker with it in the option \`services\``;
 }
 
-function checked(factory: unknown, settings: MachineSettings): StateMachine | string {
+function checked(factory: unknown, settings: MachineSettings | undefined): StateMachine | string {
   if (typeof factory !== 'function') return NO_MACHINE_EXPORTED;
   let machine: StateMachine;
   try {

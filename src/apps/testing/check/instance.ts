@@ -1,7 +1,7 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
 
 import { compileFunction } from 'node:vm';
-import { decodeSettings } from '../../../base/machine-settings.ts';
+import { factoryArgumentOf } from '../../../base/machine-settings.ts';
 import { HOST_REQUIRE } from '../../../node/machine/code.ts';
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
@@ -132,5 +132,5 @@ export function quickLoader(setup: Setup): Loader {
 
 function moduleOf(factory: unknown, settings: string | undefined): Module {
   if (typeof factory !== 'function') throw new TypeError(`its module cannot be loaded: ${NO_MACHINE_EXPORTED}`);
-  return Object.assign(() => factory(decodeSettings(settings)), factory);
+  return Object.assign(() => factory(factoryArgumentOf(settings)), factory);
 }

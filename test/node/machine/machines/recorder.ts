@@ -46,7 +46,7 @@ function misbehave(word: string, rest: string): unknown {
   }
 }
 
-export default function createRecorder({ prefix }: { readonly prefix?: string }): StateMachine {
+export default function createRecorder({ prefix }: { readonly prefix?: string } = {}): StateMachine {
   const remembered: string[] = [];
   const isMisbehaviour = (word: string): boolean =>
     /^(throw.*|loop|exit|late|promise|out-of-memory|return)$/.test(word);
