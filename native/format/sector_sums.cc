@@ -13,11 +13,11 @@ void SectorSums::Note(std::span<const uint32_t> crcs, uint32_t offset) {
 }
 
 Status SectorSums::Write(File& file, const SegmentHeader& header, Trailer* trailer) const {
-  const uint64_t free_space = SectorSumsBytes(trailer->footer_end, header.alignment);
-  if (trailer->footer_end + free_space > header.blocks_end()) return Status();
+  const uint64_t sums_bytes = SectorSumsBytes(trailer->footer_end, header.alignment);
+  if (trailer->footer_end + sums_bytes > header.blocks_end()) return Status();
   trailer->has_sums = true;
   trailer->sums_crc = Crc32c(table_.data(), PriorTableBytes(trailer->footer_end));
-  return WriteFully(file, table_.data(), free_space, trailer->footer_end, header.alignment);
+  return WriteFully(file, table_.data(), sums_bytes, trailer->footer_end, header.alignment);
 }
 
 Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* table) {

@@ -469,7 +469,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     numbers.push_back(at->first);
   }
   std::erase_if(reading_, [&](const auto& open) { return open.first < below; });
-  size_t free_space = options_.max_free_segments - std::min<size_t>(options_.max_free_segments, free_segments_.size());
+  size_t free_slots = options_.max_free_segments - std::min<size_t>(options_.max_free_segments, free_segments_.size());
   lock.unlock();
   std::vector<uint64_t> free_segments;
   const Result<std::vector<std::string>> names = Retry([&] { return files_.List(options_.directory); });
@@ -478,7 +478,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     const std::string kept_name = KeptSegmentName(*number);
     if (std::find(names.value().begin(), names.value().end(), kept_name) != names.value().end()) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, kept_name));
-    } else if (free_segments.size() < free_space && !small_sizes_.contains(*number)) {
+    } else if (free_segments.size() < free_slots && !small_sizes_.contains(*number)) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, FreeSegmentName(*number)));
       free_segments.push_back(*number);
     } else {
