@@ -175,7 +175,7 @@ async function compileTypeScript(toRun) {
 
 /**
  * Files that the package needs in `dist/` and that the compiler does not put there. `binding.gyp` must not lie at the top of
- * the package: pnpm would then offer to compile the addon that is already there. `npm run compile` takes it from `dist/`.
+ * the package: pnpm 10 would then offer to compile the addon that is already there. `npm run compile` takes it from `dist/`.
  */
 const COPIED_FILES = ['src/ops/web/browser/style.css', 'binding.gyp'];
 

@@ -29,7 +29,7 @@ const MANAGERS = [
   {
     name: 'pnpm',
     program: join(scratch, 'pnpm-itself/node_modules/.bin/pnpm'),
-    // esbuild has an install script of its own. pnpm fails if any other package has one, or has a binding.gyp.
+    // esbuild has an install script of its own. pnpm fails if any other package has one.
     install: ['add', '--allow-build=esbuild', '--store-dir', join(scratch, 'pnpm-store')],
     list: ['list', '--depth=Infinity', '--parseable'],
   },

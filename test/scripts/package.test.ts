@@ -131,7 +131,7 @@ describe('the npm package', () => {
       hooks.filter((name) => name in manifest.scripts),
       [],
     );
-    // Both npm and pnpm take a binding.gyp at the top for an install script. pnpm does so whatever `gypfile` says.
+    // Both npm and pnpm take a binding.gyp at the top for an install script. pnpm 10 does so whatever `gypfile` says.
     assert.equal(manifest.gypfile, false);
     assert.ok(!files.has('binding.gyp') && files.has('dist/binding.gyp'));
   });
