@@ -135,15 +135,21 @@ async function extensionsOf(
   publicKey: webcrypto.CryptoKey,
 ): Promise<Extension[]> {
   const isServer = name.role === 'scribe' || name.role === 'worker';
-  const names: JsonGeneralName[] = hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }));
   return [
     new BasicConstraintsExtension(false, undefined, true),
     new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
     new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth, ...(isServer ? [ExtendedKeyUsage.serverAuth] : [])]),
-    new SubjectAlternativeNameExtension([{ type: 'url', value: uriOf(name) }, ...names]),
+    new SubjectAlternativeNameExtension([{ type: 'url', value: uriOf(name) }, ...hosts.map(generalNameOf)]),
     await SubjectKeyIdentifierExtension.create(publicKey),
     await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
   ];
+}
+
+function generalNameOf(host: string): JsonGeneralName {
+  if (isIP(host) === 0) return { type: 'dns', value: host };
+  // The library would cut the dotted end off an address such as `::ffff:10.0.0.7`. A URL writes all of it in hexadecimal.
+  const isMixed = isIP(host) === 6 && /\.\d+$/.test(host) && !host.includes('%');
+  return { type: 'ip', value: isMixed ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host };
 }
 
 function validFor(days: number): Validity {

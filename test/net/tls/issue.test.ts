@@ -23,6 +23,13 @@ test('a certificate names its holder and its hosts, and only its own authority h
   assert.equal(signedBy(await createAuthority(CLUSTER, 30)), false);
 });
 
+test('a certificate for an IPv6 address that ends in dotted form names that address', async () => {
+  const name = { clusterId: CLUSTER, role: 'scribe', id: 'a' } as const;
+  const request = { name, hosts: ['::ffff:10.0.0.7'], days: 30 };
+  const issued = await issueCertificate(await createAuthority(CLUSTER, 30), request);
+  assert.ok(new X509Certificate(issued.certificate).checkIP('::ffff:a00:7'));
+});
+
 test('a certificate without exactly one well-formed name names nobody', async () => {
   const authority = await createAuthority(CLUSTER, 30);
   const named = async (uri: string, hosts: string[] = []): Promise<unknown> => {
