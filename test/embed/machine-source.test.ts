@@ -9,6 +9,7 @@ import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
 import { TYPED_QUERY } from '../../src/apps/typed/format/calls.ts';
 import { buildMachine } from '../../src/embed/build-machine.ts';
 import { sourceOf } from '../../src/embed/machine-source.ts';
+import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { type Bundle, namingCommand } from '../../src/node/machine/code.ts';
 import { MachineHost } from '../../src/node/machine/host.ts';
 import { CodeLibrary } from '../../src/node/machine/programs/library.ts';
@@ -274,6 +275,13 @@ test('a built machine that was changed is refused, as a value and as a file', as
   const refusal = { code: 'BAD_OPTION', message: /was changed after it was built; make it again/ };
   await assert.rejects(sourceOf((await import(at('built.mjs').href)).default), refusal);
   await assert.rejects(sourceOf(at('built.mjs')), refusal);
+});
+
+test('a built machine whose line ends have become CRLF is still the same code', async () => {
+  const at = project({ 'shop.mjs': `${IMPORT} export default ${shop("'cheap'")};` });
+  await buildMachine({ module: at('shop.mjs'), out: at('built.mjs') });
+  writeFileSync(at('checked-out.mjs'), readFileSync(at('built.mjs'), 'utf8').replaceAll('\n', '\r\n'));
+  assert.deepEqual(await bundleModule(at('checked-out.mjs')), await bundleModule(at('built.mjs')));
 });
 
 for (const [settings, step] of [

@@ -12,7 +12,8 @@ import type { Bundle } from '../code.ts';
 import { checkedBundleOf } from './stored-bundle.ts';
 
 const FORMAT = 1;
-const FIRST_LINE = '// A state machine, made by `scriptorium build`. Do not edit or format this file.\n';
+/** Without its line end, which Git may have changed to CRLF. */
+const FIRST_LINE = '// A state machine, made by `scriptorium build`. Do not edit or format this file.';
 const EXPORT = 'export default ';
 
 /**
@@ -34,7 +35,7 @@ export const isBuiltMachine = (value: unknown): value is BuiltMachine =>
 /** The text of the module that holds `bundle`, which was made of a source file of the name `file`. */
 export function printBuiltModule({ hash, text, map, packages }: Bundle, file: string): string {
   const built: BuiltMachine = { builtMachine: FORMAT, file, hash, packages, text, map };
-  return `${FIRST_LINE}${EXPORT}${JSON.stringify(built)};\n`;
+  return `${FIRST_LINE}\n${EXPORT}${JSON.stringify(built)};\n`;
 }
 
 /** Throws BAD_OPTION if it has another format, or was changed. `what` names it in the message. */
@@ -61,7 +62,7 @@ export async function readBuiltModule(path: string): Promise<Bundle> {
   const text = await readFile(path, 'utf8');
   let built: BuiltMachine;
   try {
-    built = Object(JSON.parse(text.slice(FIRST_LINE.length + EXPORT.length, text.lastIndexOf(';'))));
+    built = Object(JSON.parse(text.slice(text.indexOf(EXPORT) + EXPORT.length, text.lastIndexOf(';'))));
   } catch {
     refuse(`${path} was changed after it was built`);
   }
