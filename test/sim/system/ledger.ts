@@ -5,6 +5,8 @@
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export interface Traits {
+  /** The identity of the machine. Most scenarios leave it out, since they have only one machine. */
+  readonly name?: string;
   readonly version: number;
   readonly hasDigest: boolean;
   /** Bytes that make a snapshot span several blocks. */
@@ -68,5 +70,8 @@ function ledger(traits: Traits): StateMachine {
 }
 
 /** The text of a module with these traits. */
-export const sourceOf = (traits: Traits): string =>
-  `export default () => { const POISON = ${POISON}; ${answerTo}; return (${ledger})(${JSON.stringify(traits)}); };`;
+export function sourceOf(traits: Traits): string {
+  const plain = `(${ledger})(${JSON.stringify(traits)})`;
+  const machine = traits.name === undefined ? plain : `{ ...${plain}, name: ${JSON.stringify(traits.name)} }`;
+  return `export default () => { const POISON = ${POISON}; ${answerTo}; return ${machine}; };`;
+}

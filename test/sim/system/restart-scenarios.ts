@@ -46,7 +46,7 @@ export async function lateSkip(world: World): Promise<void> {
 
 /** A scribe misses a swap, and is the first that is back after a power failure. The workers have only the new module. */
 export async function missedSwap(world: World): Promise<void> {
-  const stage = await begin(world);
+  const stage = await begin(world, { name: 'ledger' });
   const { cluster, witness, random } = stage;
   const behind = random.pick(cluster.scribes);
   if (random.chance(0.8)) await snapshot(stage);
@@ -67,8 +67,8 @@ export async function missedSwap(world: World): Promise<void> {
   demand(ending() === undefined, 'worker-gives-up', () => `${ending()}`);
   await witness.judge();
 
-  // A worker that really has the wrong module must still say so and end.
-  world.files.write('/simulated/other.js', sourceOf(cluster.image));
+  // A worker that really has another machine must still say so and end.
+  world.files.write('/simulated/other.js', sourceOf({ ...cluster.image, name: 'other' }));
   cluster.workerOptions = { machine: { module: pathToFileURL('/simulated/other.js') } };
   cluster.kill(behind);
   cluster.startWorker(cluster.addWorker());
