@@ -23,7 +23,8 @@ const MANAGERS = [
   {
     name: 'npm',
     program: 'npm',
-    install: ['install', '--no-audit', '--prefer-offline', '--foreground-scripts'],
+    // The level is named because `npm test --silent` passes its own on, and npm would then hide the scripts that it runs.
+    install: ['install', '--no-audit', '--prefer-offline', '--foreground-scripts', '--loglevel=notice'],
     list: ['ls', '--all', '--parseable'],
   },
   {
