@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { ORIGIN } from '../../../src/core/types.ts';
-import type { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { ScribeLog } from '../../../src/node/scribe/log.ts';
 import { compareLogs } from '../../../src/ops/operator/control/compare-logs.ts';
 import type { ClusterFile } from '../../../src/ops/operator/files/cluster-file.ts';
 import { createRig } from '../../harness/cluster.ts';
@@ -65,12 +65,13 @@ test('logs are compared after the latest start of any; one that ends before is b
 });
 
 test('what is dropped while it is read is left out at the next attempt, of which there are not many', async (context) => {
-  const { file, scribes } = await startScribes(context, [{ last: LAST, dropped: 5 }]);
-  const [scribe] = scribes as [ScribeNode];
-  const status = scribe.status.bind(scribe);
+  const { file } = await startScribes(context, [{ last: LAST, dropped: 5 }]);
+  const { status } = ScribeLog.prototype;
   let early = 1;
   // What the scribe would have said before it dropped the start of its log.
-  scribe.status = () => ({ ...status(), ...(early-- > 0 ? { logStart: ORIGIN } : {}) });
+  context.mock.method(ScribeLog.prototype, 'status', function (this: ScribeLog) {
+    return { ...status.call(this), ...(early-- > 0 ? { logStart: ORIGIN } : {}) };
+  });
   assert.deepEqual(await compared(file), { droppedIndex: 5, sound: true, scribes: [['equal', LAST]] });
   early = Number.POSITIVE_INFINITY;
   await assert.rejects(compared(file), { code: 'RANGE_GONE' });
