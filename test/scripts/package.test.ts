@@ -49,7 +49,12 @@ describe('the npm package', () => {
     );
     const modules = filesFrom(
       [manifest.bin.scriptorium, ...exported].map((path) => join(path)),
-      [/\bfrom '(\.[^']+\.js)'/g, /\bimport\('(\.[^']+\.js)'\)/g, /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g],
+      [
+        // A path with a placeholder is part of a message that shows the user an import.
+        /\bfrom '(\.[^'$]+\.js)'/g,
+        /\b(?:import|require)\('(\.[^']+\.c?js)'\)/g,
+        /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g,
+      ],
     );
     assert.ok(
       modules.has('dist/src/tools/bench/run.js') && modules.has('dist/src/tools/stress/run.js'),
