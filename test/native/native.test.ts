@@ -9,7 +9,7 @@ import { budget } from '../harness/tier.ts';
 import { build, programsOf, runScript } from './programs.ts';
 
 const ENVIRONMENT = budget<Record<string, string>>(
-  { IMAGES: 'few', SEEDS: '2', OPTIMIZE: '0' },
+  { IMAGES: 'few', SEEDS: '8', OPTIMIZE: '0' },
   { IMAGES: 'all', SEEDS: '200', EVERY: '1' },
 );
 
