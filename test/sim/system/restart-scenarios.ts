@@ -44,21 +44,25 @@ export async function lateSkip(world: World): Promise<void> {
   await witness.judge();
 }
 
-/** A scribe misses a swap, and is the first that is back after a power failure. The workers have only the new module. */
+/**
+ * A scribe misses a swap, and is the first that is back after a power failure. The first worker that is back cannot load the old
+ * code, which that scribe's snapshot needs. It must wait for the scribes that have a newer snapshot.
+ */
 export async function missedSwap(world: World): Promise<void> {
-  const stage = await begin(world, { name: 'ledger' });
+  const stage = await begin(world, { name: 'ledger', onlyOn: 'w1' }, 1);
   const { cluster, witness, random } = stage;
   const behind = random.pick(cluster.scribes);
   if (random.chance(0.8)) await snapshot(stage);
   await witness.rest();
   cluster.kill(behind);
-  const pathOn = (name: string): string => `/simulated/${name}/ledger-2.js`;
-  for (const { name } of cluster.workers) world.files.write(pathOn(name), sourceOf({ ...cluster.image, version: 2 }));
-  await cluster.operator.load('ops/operator/control/swap.js').swapMachine(cluster.contacts, pathOn('w1'));
+  const { onlyOn: _, ...portable } = cluster.image;
+  const newPath = '/simulated/w1/ledger-2.js';
+  world.files.write(newPath, sourceOf({ ...portable, version: 2 }));
+  await cluster.operator.load('ops/operator/control/swap.js').swapMachine(cluster.contacts, newPath);
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-  cluster.workerOptions = { machine: { module: pathToFileURL(pathOn('w1')) } };
+  cluster.workerOptions = { machine: { module: pathToFileURL(newPath) } };
   cluster.startScribe(behind);
-  for (const worker of cluster.workers) cluster.startWorker(worker);
+  cluster.startWorker(cluster.addWorker());
   await world.sleep(random.integer(500, 5000));
   cluster.startAll();
   witness.write();
@@ -68,7 +72,7 @@ export async function missedSwap(world: World): Promise<void> {
   await witness.judge();
 
   // A worker that really has another machine must still say so and end.
-  world.files.write('/simulated/other.js', sourceOf({ ...cluster.image, name: 'other' }));
+  world.files.write('/simulated/other.js', sourceOf({ ...portable, name: 'other' }));
   cluster.workerOptions = { machine: { module: pathToFileURL('/simulated/other.js') } };
   cluster.kill(behind);
   cluster.startWorker(cluster.addWorker());
