@@ -4,7 +4,7 @@ import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { type Fleet, filesOf } from './fleet.ts';
 import { type Host, outputOf } from './host.ts';
-import { addonFor, OWN_SYSTEM } from './release.ts';
+import { addonFor, ownSystem } from './release.ts';
 import { sh } from './shell.ts';
 
 /** Node, the package, and the first segments of a journal. */
@@ -109,8 +109,8 @@ function* defectsOfSystem(said: Said, { system, node }: HostFacts): Iterable<Def
   if (said.missing) yield ['NOT_BUILT', `it lacks the programs ${said.missing.trim()}: install them`];
   if (addonFor(system) === null)
     yield ['NOT_BUILT', `this package has no journal for ${system}: use one that was packed with all binaries`];
-  if (node === null && system !== OWN_SYSTEM)
-    yield ['NOT_BUILT', `it is ${system}, and the Node here is for ${OWN_SYSTEM}: install Node 20.19 or later there`];
+  if (node === null && system !== ownSystem())
+    yield ['NOT_BUILT', `it is ${system}, and the Node here is for ${ownSystem()}: install Node 20.19 or later there`];
 }
 
 function* defectsOfDirectory({ file }: Fleet, host: Host, said: Said, facts: HostFacts): Iterable<Defect> {

@@ -17,11 +17,12 @@ const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
 const BUILT_BINARY = 'build/Release/scriptorium.node';
 const NOT_RUN = /\.(?:map|[cm]?ts)$/;
 
-/** Node.js reports a version of glibc only where it runs on glibc. */
-const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } };
-
-/** This machine's operating system, processor and C library, such as `linux-x64-glibc`. */
-export const OWN_SYSTEM = `${process.platform}-${process.arch}-${header.glibcVersionRuntime ? 'glibc' : 'musl'}`;
+/** Returns this machine's operating system, processor and C library, such as `linux-x64-glibc`. */
+export function ownSystem(): string {
+  // Node.js reports a version of glibc only where it runs on glibc.
+  const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } };
+  return `${process.platform}-${process.arch}-${header.glibcVersionRuntime ? 'glibc' : 'musl'}`;
+}
 
 /** Where a package keeps the prebuilt binary of a system. The layout is that of the library node-gyp-build. */
 function prebuiltPathOf(system: string): string {
@@ -31,7 +32,7 @@ function prebuiltPathOf(system: string): string {
 
 /** Returns the path of the native binary for a system, or null. */
 export const addonFor = (system: string): string | null =>
-  [...(system === OWN_SYSTEM ? [join(PACKAGE, BUILT_BINARY)] : []), join(PACKAGE, prebuiltPathOf(system))].find(
+  [...(system === ownSystem() ? [join(PACKAGE, BUILT_BINARY)] : []), join(PACKAGE, prebuiltPathOf(system))].find(
     (path) => existsSync(path),
   ) ?? null;
 

@@ -7,7 +7,7 @@ import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { removeFleet } from '../../../src/tools/fleet/down.ts';
 import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
-import { OWN_SYSTEM, releasesFor, tarOf } from '../../../src/tools/fleet/release.ts';
+import { ownSystem, releasesFor, tarOf } from '../../../src/tools/fleet/release.ts';
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
 import { Ssh } from '../../../src/tools/fleet/ssh.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
@@ -97,7 +97,7 @@ test('tar reads the archive, also with long paths and with files that fill their
 
 test('a release has the client for S3, although that is no dependency', async () => {
   const folder = temporaryDirectory();
-  writeFileSync(join(folder, 'release.tgz'), await releasesFor(folder)(OWN_SYSTEM).compressed());
+  writeFileSync(join(folder, 'release.tgz'), await releasesFor(folder)(ownSystem()).compressed());
   const program = `import('./dist/src/ops/archive/store/s3-sdk.js').then((it) => it.checkSdkFor('s3://bucket'))`;
   const script = sh`cd ${folder}; tar -xzf release.tgz; ${process.execPath} -e ${program}`;
   assert.deepEqual(await runCommand('sh', '-ec', script), { code: 0, stdout: '', stderr: '' });
