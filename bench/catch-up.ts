@@ -41,7 +41,8 @@ async function serveReads(): Promise<void> {
 
 /** No append waits for the one before. Resolves with the p99 in milliseconds. */
 async function appendAtFixedRate(logs: NamedLogs): Promise<number> {
-  const [log, start] = [logs.log('small'), performance.now()];
+  const log = logs.log('small');
+  const start = performance.now();
   const appends: Promise<number>[] = [];
   while (appends.length < APPENDS) {
     const early = start + appends.length * APART_MILLIS - performance.now();
@@ -68,7 +69,8 @@ async function measure(cluster: Cluster): Promise<void> {
   }).finally(() => thread.terminate());
   const of = (position: number, figure: 'p99' | 'speed'): number[] => results.at(position)!.map((it) => it[figure]);
   for (const [position, reader] of READERS.entries()) {
-    const [p99, speed] = [of(position, 'p99'), of(position, 'speed')];
+    const p99 = of(position, 'p99');
+    const speed = of(position, 'speed');
     const appends = `p99 of appends ${median(p99)?.toFixed(1)} ms (${medianRatio(p99, of(0, 'p99')).toFixed(2)} ×)`;
     const reads = `${median(speed)?.toFixed(0)} MiB/s (${medianRatio(speed, of(-1, 'speed')).toFixed(2)} ×)`;
     console.log(`reader ${reader}: ${appends}, ${reads}`);

@@ -35,7 +35,9 @@ const NO_SNAPSHOTS = { snapshotLogBytes: 0 };
 const HOST = '127.0.0.1';
 const OWN_BUILD = new URL('..', import.meta.url);
 
-const [rounds, nodes, checkout] = [roundsAsked(21), Number(process.argv[3] ?? 3), process.argv[4]];
+const rounds = roundsAsked(21);
+const nodes = Number(process.argv[3] ?? 3);
+const checkout = process.argv[4];
 const baseBuild = checkout === undefined ? OWN_BUILD : pathToFileURL(join(checkout, 'dist/'));
 
 type Name = (typeof MACHINES)[keyof typeof MACHINES][number];
@@ -75,7 +77,8 @@ async function serve(subject: Subject): Promise<void> {
   await service.ready({ deadlineMillis: 60_000 });
   const { machineClient }: typeof import('../src/machine.ts') = await load(build, 'src/machine.js');
   const { commands, queries } = machineClient<typeof machine>(service);
-  const [command, query] = [randomBytes(256), randomBytes(16)];
+  const command = randomBytes(256);
+  const query = randomBytes(16);
   const byName: Record<Name, () => Promise<unknown>> = {
     'write of 256 bytes': () => service.propose(command),
     read: () => service.read(query),
@@ -83,7 +86,8 @@ async function serve(subject: Subject): Promise<void> {
     'typed query': () => queries.total(),
   };
   process.on('message', async ({ name, inFlight, calls }: Round) => {
-    const [call, before] = [byName[name], process.cpuUsage()];
+    const call = byName[name];
+    const before = process.cpuUsage();
     const caller = async (): Promise<void> => {
       for (let done = 0; done < calls; done += inFlight) await call();
     };
@@ -121,7 +125,8 @@ async function plainCluster(root: string, ports: number[]): Promise<Plain> {
   const { createCluster } = await import('../src/ops/operator/files/cluster-file.ts');
   const { Secret } = await import('../src/net/tls/secret.ts');
   const scribes = ports.slice(0, nodes).map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` }));
-  const [cluster, authority] = [createCluster(scribes), await Secret.from(randomBytes(32).toString('hex'))];
+  const cluster = createCluster(scribes);
+  const authority = await Secret.from(randomBytes(32).toString('hex'));
   for (const id of ['w', ...scribes.map(({ scribeId }) => scribeId)]) {
     const { tls } = tlsOf(root, id);
     if (tls === undefined) break;

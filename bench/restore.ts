@@ -93,7 +93,8 @@ for (const [name, options] of Object.entries(MACHINES))
       bare.push(bareMillis(snapshot));
     }
     const rateOf = (millis: number[]): number => (1000 * snapshot.bytes) / MEBIBYTE / median(millis)!;
-    const [ours, limit] = [rateOf(restores), rateOf(bare)];
+    const ours = rateOf(restores);
+    const limit = rateOf(bare);
     const beside = `${(ours / limit).toFixed(2)} × hashing and copying alone (${limit.toFixed(0)} MiB/s)`;
     console.log(`${name}: ${ours.toFixed(0)} MiB/s, ${beside}`);
   });

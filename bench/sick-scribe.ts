@@ -62,7 +62,8 @@ try {
   const signal = AbortSignal.timeout(SECONDS * 1000);
   await Promise.all(subjects.map((subject) => measure(subject, signal)));
   for (const { name, writes, logBytes } of subjects) {
-    const [rate, log] = [writes / subjects[0]!.writes, logBytes / MEBIBYTE / BOUND_MEBIBYTES];
+    const rate = writes / subjects[0]!.writes;
+    const log = logBytes / MEBIBYTE / BOUND_MEBIBYTES;
     const written = `${Math.round((writes * VALUE.length) / MEBIBYTE)} MiB written`;
     console.log(`${name}: ${written}, ${rate.toFixed(2)} × dead; the log had up to ${log.toFixed(2)} × its bound`);
     if (rate < MIN_RATE || log > MAX_LOG) process.exitCode = 1;

@@ -20,7 +20,8 @@ const RECORD = randomBytes(256);
 const ROUND_MILLIS = 1200;
 const NAMES = Array.from({ length: CALLERS }, (_, position) => `log-${position}`);
 
-const [rounds, transport] = [roundsAsked(3), process.argv[3] ?? 'auto'];
+const rounds = roundsAsked(3);
+const transport = process.argv[3] ?? 'auto';
 
 type Append = () => Promise<unknown>;
 
@@ -87,8 +88,10 @@ async function throughClient(): Promise<readonly [Subject, Subject]> {
 
 async function measure({ pids, callers }: Subject) {
   const cpu = (): readonly [number, number] => [totalCpuSeconds(pids), totalCpuSeconds([process.pid])];
-  const [before, started] = [cpu(), performance.now()];
-  let [count, isOver] = [0, false];
+  const before = cpu();
+  const started = performance.now();
+  let count = 0;
+  let isOver = false;
   setTimeout(() => (isOver = true), ROUND_MILLIS);
   await Promise.all(
     callers.map(async (append) => {

@@ -92,7 +92,8 @@ export async function printAll<Item>(
   const flush = (): void => {
     if (pieces.length === 0) return;
     const chunk = Buffer.concat(pieces);
-    [pieces, bytes] = [[], 0];
+    pieces = [];
+    bytes = 0;
     written = new Promise((resolve) =>
       output.write(chunk, (error) => {
         if (error != null) unread.abort();

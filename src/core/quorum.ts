@@ -68,7 +68,8 @@ export function timeBoundsOf(
   ownMillis: number,
   millisOf: (storageUuid: StorageUuid) => number | null,
 ): { readonly earliest: number; readonly latest: number } {
-  let [earliest, latest] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
+  let earliest = Number.POSITIVE_INFINITY;
+  let latest = Number.NEGATIVE_INFINITY;
   for (const { scribes } of sets(configuration)) {
     const clocks = scribes.map(({ storageUuid }) => millisOf(storageUuid));
     if (clocks.length === 1) clocks.push(ownMillis);

@@ -49,7 +49,8 @@ export function whyWorse(configuration: Configuration, change: MembershipChange,
   const plan = planChange(configuration, change);
   if (plan.kind !== 'append') return null;
   const goal = plan.configuration.target ?? plan.configuration;
-  const [[before], [after]] = [risksOf(configuration, zoneOf), risksOf(goal, zoneOf)];
+  const [before] = risksOf(configuration, zoneOf);
+  const [after] = risksOf(goal, zoneOf);
   const isWorse =
     after !== undefined &&
     (before === undefined || after.shortfall > before.shortfall || (after.commitsAlone && !before.commitsAlone));

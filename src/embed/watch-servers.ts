@@ -35,7 +35,8 @@ export function watchServers(servers: Servers, tell: (view: View) => void): void
 }
 
 function viewOf(servers: Servers, before: View): View {
-  const [worker, scribe] = [servers.worker?.summary, servers.scribe?.summary];
+  const worker = servers.worker?.summary;
+  const scribe = servers.scribe?.summary;
   const { leader = null, leads = false } = worker?.clusterView ?? {};
   const configuration = worker?.configuration ?? scribe?.configuration;
   return {

@@ -80,7 +80,10 @@ export class ConnectionLimiter<T> {
     let mostConnections = 0;
     let source = '';
     for (const [from, count] of this.#unauthenticatedByHost)
-      if (count > mostConnections) [source, mostConnections] = [from, count];
+      if (count > mostConnections) {
+        source = from;
+        mostConnections = count;
+      }
     for (const [guest, from] of this.#unauthenticated) if (from === source) return guest;
     return undefined;
   }

@@ -77,7 +77,9 @@ export async function* readForwards(
   to: number,
   following?: Following,
 ): AsyncGenerator<LogEntry, void, undefined> {
-  let [next, last, chunkBytes] = [from, to, FIRST_CHUNK_BYTES];
+  let next = from;
+  let last = to;
+  let chunkBytes = FIRST_CHUNK_BYTES;
   while (next <= last && !following?.isOver()) {
     if (cuts.isBehind) {
       const kept = cuts.catchUp(next - 1);

@@ -109,14 +109,18 @@ export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterI
 
 /** Returns a function that fills a buffer with the next bytes of `parts`. */
 export function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Uint8Array {
-  let [part, used] = [0, 0];
+  let part = 0;
+  let used = 0;
   return (into) => {
     for (let filled = 0; filled < into.length; ) {
       const taken = parts[part]!.subarray(used, used + into.length - filled);
       into.set(taken, filled);
       filled += taken.length;
       used += taken.length;
-      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
+      if (used === parts[part]!.length) {
+        part = part + 1;
+        used = 0;
+      }
     }
     return into;
   };

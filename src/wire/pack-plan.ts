@@ -96,9 +96,11 @@ export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): 
       const to = place(bytes.length);
       visitor.literal?.(bytes, to);
     } else if (kind === STEP.check) {
-      const [start, checksum] = [size - reader.u32(), reader.u32()];
+      const start = size - reader.u32();
+      const checksum = reader.u32();
       if (start < checkedTo || start > uncheckedFrom) throw badFrame('a check of a plan covers too much or too little');
-      [checkedTo, uncheckedFrom] = [size, Number.POSITIVE_INFINITY];
+      checkedTo = size;
+      uncheckedFrom = Number.POSITIVE_INFINITY;
       visitor.check?.(start, size, checksum);
     } else if (kind === STEP.command) {
       const copy = readCopy(reader, place);

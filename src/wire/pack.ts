@@ -67,7 +67,8 @@ export interface Span<Range> extends PackRange {
 
 /** Sorts ranges, and joins those with at most 32 KiB between them into spans of at most 1 MiB, or of one range. */
 export function spansOf<Range extends PackRange>(ranges: readonly Range[]): Span<Range>[] {
-  const [maxGapBytes, maxSpanBytes] = [32 * 1024, 1024 * 1024];
+  const maxGapBytes = 32 * 1024;
+  const maxSpanBytes = 1024 * 1024;
   const spans: Span<Range>[] = [];
   for (const range of ranges.toSorted((one, other) => one.pack - other.pack || one.offset - other.offset)) {
     const { pack, offset, length } = range;

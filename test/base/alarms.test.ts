@@ -7,7 +7,8 @@ import { silentLogger } from '../../src/base/log.ts';
 import { ManualClock } from '../harness/manual-clock.ts';
 
 function newList() {
-  const [clock, logged] = [new ManualClock(), [] as string[]];
+  const clock = new ManualClock();
+  const logged: string[] = [];
   const note = (_: object, message: string): void => void logged.push(message);
   const alarms = new Alarms({ ...silentLogger, warn: note, info: note }, clock);
   return { clock, logged, alarms, shown: () => alarms.list().map(({ message, detail }) => detail ?? message) };

@@ -53,7 +53,8 @@ const reportOf = async (name: string, millis: number): Promise<string> => {
 };
 
 test('a regression ends with 5 at a gate, and a report of something else with 2', async () => {
-  const [before, slower] = [await reportOf('before.json', 10), await reportOf('after.json', 15)];
+  const before = await reportOf('before.json', 10);
+  const slower = await reportOf('after.json', 15);
   const failed = await scriptorium('bench', 'compare', before, slower, '--fail-below', '0.9');
   assert.equal(failed.code, 5, failed.stderr);
   assert.match(failed.stdout, /^after +15\.2 ms +1\.49 ×, worse /m);

@@ -59,10 +59,12 @@ test('beside an archive with a history', { timeout: 120_000 }, async (context) =
       inner.after(() => kill(server));
       return server;
     };
-    const [blank, scribeId] = [temporaryDirectory(), address.replace(':', '-')];
+    const blank = temporaryDirectory();
+    const scribeId = address.replace(':', '-');
     const scribeOn = (volume: string) => serve('scribe', '--dir', volume, '--listen', address);
     const workerWith = (...flags: string[]) => serve('worker', '--listen', listen, '--archive', url, ...flags);
-    const [formed, worker] = [scribeOn(blank), workerWith()];
+    const formed = scribeOn(blank);
+    const worker = workerWith();
     await untilSays(worker, remedy);
     await kill(formed);
     await restoreCluster(folder, createCluster([{ scribeId, address }]), archive, { format: FORMAT });

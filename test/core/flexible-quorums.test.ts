@@ -5,7 +5,9 @@ import type { PeerKey } from '../../src/core/messages.ts';
 import type { Quorums } from '../../src/core/types.ts';
 import { at, Bench, batch, configuration, sent } from './worker/bench.ts';
 
-const [A, B, C] = ['scribe:a', 'scribe:b', 'scribe:c'] as const;
+const A = 'scribe:a' as const;
+const B = 'scribe:b' as const;
+const C = 'scribe:c' as const;
 const QUICK: Quorums = { commit: 1, vote: 3 };
 const quick = { ...configuration, quorums: QUICK };
 /** What its log of two entries ends with. */

@@ -160,7 +160,8 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   );
   await cluster.endAfter(async () => {
     const { directory } = cluster.scribes[1]!;
-    const [tls, aside] = [join(directory, 'tls'), join(cluster.directory, 'aside')];
+    const tls = join(directory, 'tls');
+    const aside = join(cluster.directory, 'aside');
     renameSync(tls, aside);
     rmSync(directory, { recursive: true });
     const again = await scriptorium(
@@ -190,7 +191,8 @@ test('named logs, whose records are in packs, with expiry held', async () => {
   const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
   const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
     withClient(cluster, (client) => use(new NamedLogs(client).log('orders')));
-  let [index, firstPack] = [0, ''];
+  let index = 0;
+  let firstPack = '';
   const url = await archiveOf(options, (cluster, archive) =>
     withLog(cluster, async (log) => {
       const packs = async (): Promise<number> => (await listingOf(archive)).packs.size;

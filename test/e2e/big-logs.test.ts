@@ -133,7 +133,8 @@ async function run(startWorker: (id: string) => Promise<void>): Promise<void> {
   const total = LOGS * RECORDS * SIZE;
   await withLogs([first.address], async (logs) => {
     const seconds = await each(LOGS * RECORDS, Math.min(LOGS, 1000), (at) => {
-      const [number, index] = [at % LOGS, Math.floor(at / LOGS) + 1];
+      const number = at % LOGS;
+      const index = Math.floor(at / LOGS) + 1;
       return logs.log(nameOf(number)).append(recordOf(number, index), { at: index });
     });
     console.log(`wrote ${mib(total)} in ${LOGS} logs of ${RECORDS} records: ${mib(total / seconds)}/s`);

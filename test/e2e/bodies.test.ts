@@ -121,7 +121,9 @@ test('a record of 16 MiB is read back, and a reader whose records are trimmed an
   withCluster(ONE_SCRIBE, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
-    const [long, log, record] = [logs.log('long'), logs.log('a'), randomBytes(16 * MIB)];
+    const long = logs.log('long');
+    const log = logs.log('a');
+    const record = randomBytes(16 * MIB);
     await long.append(record);
     await assert.rejects(long.append(Buffer.alloc(16 * MIB + 1)), { code: 'TOO_LARGE' });
     assert.ok(record.equals((await long.read().next()).value!.bytes));
@@ -197,7 +199,8 @@ test(
         await cluster.startAll();
         await using client = await connect(cluster);
         await client.ready(LONG);
-        const [hasty, logs] = [new NamedLogs(client, { deadlineMillis: 10_000 }), new NamedLogs(client, LONG)];
+        const hasty = new NamedLogs(client, { deadlineMillis: 10_000 });
+        const logs = new NamedLogs(client, LONG);
         await assert.rejects(fill([hasty.log('stays'), hasty.log('goes')], 64), { code: /^DEADLINE/ });
         const waiting = logs.log('waits').append(Buffer.alloc(8 * MIB));
         await logs.log('small').append(Buffer.from('passes'));
@@ -218,11 +221,9 @@ test('a wiped scribe fetches all bodies while more are written, and no server ho
   withCluster({ workers: 1, machine: 'scriptorium/logs', initFlags: budget(SMALL_SEGMENTS, []) }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
-    const [old, more, records] = [
-      ['w', 'x', 'y', 'z'].map((name) => logs.log(name)),
-      logs.log('more'),
-      budget(10, 512),
-    ];
+    const old = ['w', 'x', 'y', 'z'].map((name) => logs.log(name));
+    const more = logs.log('more');
+    const records = budget(10, 512);
     await Promise.all(old.map((log) => fill([log], records)));
     await succeed(...dropLog(cluster));
     await cluster.process('c').killHard();
@@ -232,7 +233,8 @@ test('a wiped scribe fetches all bodies while more are written, and no server ho
       address,
       storageUuid: (await until('c', () => cluster.scribeStatus('c'))).storageUuid,
     };
-    let [written, isOver] = [0, false];
+    let written = 0;
+    let isOver = false;
     const write = async (): Promise<void> => {
       while (!isOver && written < 4 * records) await more.append(recordOf(more, ++written));
     };

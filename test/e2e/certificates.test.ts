@@ -10,7 +10,8 @@ import { Writers } from './writers.ts';
 
 test('N09 N10: certificates are renewed, withdrawn and signed by a new authority while clients write', () =>
   withCluster({ workers: 2, tls: true }, async (cluster) => {
-    const [shop, lost] = [await cluster.certify('client', 'shop'), await cluster.certify('client', 'lost')];
+    const shop = await cluster.certify('client', 'shop');
+    const lost = await cluster.certify('client', 'lost');
     const writers = new Writers(await connect(cluster, shop));
     await writers.more();
 

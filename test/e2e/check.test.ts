@@ -103,7 +103,8 @@ class Planted {
   /** Puts a relay that loses packets before `a`, and one that can cut before `b`. */
   async network(): Promise<Relay> {
     const [lossy = 0, cutting = 0] = await freePorts(2);
-    const [a, b] = [this.cluster.scribes[0]!, this.cluster.scribes[1]!];
+    const a = this.cluster.scribes[0]!;
+    const b = this.cluster.scribes[1]!;
     this.undoing(await startLossyRelay(Number(a.address.split(':')[1]), lossy, 20));
     const relay = await Relay.start(b.address, `127.0.0.1:${cutting}`);
     this.undoing(() => relay.close());

@@ -25,7 +25,9 @@ const MIB = 2 ** 20;
 const DISK_MIB = budget(192, 256);
 /** How many times the logs would fill a disk. */
 const FILLINGS = budget(1, 4);
-const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
+const LOGS = 16;
+const BATCH = 16;
+const RECORD_BYTES = 16_384;
 /** Of each log. */
 const RECORDS = BATCH * Math.ceil((FILLINGS * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
 const TOTAL = LOGS * RECORDS * RECORD_BYTES;

@@ -91,7 +91,8 @@ async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
     while (!isFull) await client.propose(command, { deadlineMillis: 120_000 });
   })();
   await until('the log to stand still', async () => {
-    const [worker, scribe] = [await cluster.workerStatus('w1'), await cluster.scribeStatus('a')];
+    const worker = await cluster.workerStatus('w1');
+    const scribe = await cluster.scribeStatus('a');
     return (scribe?.noSpace === true && (worker?.tailIndex ?? 0) > scribe.tail.index) || undefined;
   });
   isFull = true;

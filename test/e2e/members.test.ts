@@ -212,7 +212,8 @@ describe('scribes that have moved', () => {
       await move(cluster, 'a', 'b');
       await untilLearned(cluster);
       await write(cluster);
-      const [a, b] = [cluster.scribes[0]!.address, cluster.scribes[1]!.address];
+      const a = cluster.scribes[0]!.address;
+      const b = cluster.scribes[1]!.address;
       for (const id of ['a', 'b']) await cluster.process(id).stop();
       await moveScribe(cluster, 'a', b);
       await moveScribe(cluster, 'b', a);

@@ -108,7 +108,8 @@ test('more followers than a link has requests outlive a worker that is cut off, 
     assert.ok(other !== undefined);
     await using reader = await Client.connect({ workers: [leader.address] });
     await using writer = await Client.connect({ workers: [other.address] });
-    const [read, written] = [new NamedLogs(reader, { deadlineMillis }), new NamedLogs(writer, { deadlineMillis })];
+    const read = new NamedLogs(reader, { deadlineMillis });
+    const written = new NamedLogs(writer, { deadlineMillis });
     const names = Array.from({ length: budget(5000, 10_000) }, (_, at) => `log-${at}`);
     const follows = [read.follow({ prefix: 'log-4999' }), ...names.map((name) => read.log(name).follow())];
     const expect = async (index: number): Promise<void> => {

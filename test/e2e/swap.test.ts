@@ -149,7 +149,8 @@ test('under load, a migration that throws leaves the old version serving, a soun
   const roll = async (module: URL) => [await cluster.start(0, module), await cluster.start(1, module)];
   let workers = await roll(release());
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
-  let [sold, isOver] = [0, false];
+  let sold = 0;
+  let isOver = false;
   const selling = (async () => {
     while (!isOver) assert.equal(await sell(client), ++sold);
   })();

@@ -70,7 +70,8 @@ test('a stop in the midst of forming leaves no port and no timer; loopback stays
     destroy: (id) => timers.delete(id),
   }).enable();
   context.after(() => hook.disable());
-  const [a, b] = [await start(of(0)), await start(of(1))];
+  const a = await start(of(0));
+  const b = await start(of(1));
   await untilSays(b, /is blank; \S+ is blank; \S+ does not answer/);
   const isRefused = (host: string) =>
     assert.rejects(once(connect(splitAddress(a.address).port, host), 'connect'), /ECONNREFUSED/);

@@ -9,7 +9,11 @@ import { newScribe } from './scribe-part.ts';
 import type { Bounds } from './setting.ts';
 import type { Stage } from './stage.ts';
 
-const [A, B, C, X, Y] = [0, 1, 2, 3, 4] as const;
+const A = 0;
+const B = 1;
+const C = 2;
+const X = 3;
+const Y = 4;
 const THREE = { scribes: 3, workers: 2 };
 /** One more election, one more entry, one crash. */
 const MORE: Bounds = {
@@ -64,7 +68,8 @@ const member = (slot: number) => ({
 const FOUR = { cast: { scribes: 4, workers: 2 }, members: 3, alike: 2 };
 const D = 3;
 /** With four scribes. */
-const [X4, Y4] = [4, 5] as const;
+const X4 = 4;
+const Y4 = 5;
 
 /** X has put the change to {A, B, D} into its log; C is to go. */
 function changing(stage: Stage): void {

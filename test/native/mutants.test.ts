@@ -41,7 +41,8 @@ async function failsAfter(preload: string): Promise<boolean> {
 }
 
 async function failsWith(patch: RulePatch): Promise<boolean> {
-  const [source, addon] = [join(folder, 'rule.cc'), join(folder, 'rule.node')];
+  const source = join(folder, 'rule.cc');
+  const addon = join(folder, 'rule.node');
   writeFileSync(source, ruleWith(patch));
   await compile('-shared', source, join(folder, 'entry.o'), ...OBJECTS, '-o', addon);
   return await failsAfter(`process.env.FAST_PATH_RULE = ${JSON.stringify(addon)}`);

@@ -208,7 +208,8 @@ export class Image {
       .filter(({ batch }) => batch.configuration !== undefined)
       .map((node) => this.configurationIn(node));
     const { hardState, commit, snapshot } = this;
-    const [logStart, tail] = [idOf(this.base), idOf(this.tip)];
+    const logStart = idOf(this.base);
+    const tail = idOf(this.tip);
     return { scribeId, storageUuid, snapshot, hardState, logStart, tail, termRuns: runs, commit, configurations };
   }
 

@@ -17,7 +17,8 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';
 import { snapshotOf } from './objects.ts';
 
-const [CLUSTER, ID] = ['c1'.repeat(16), 41];
+const CLUSTER = 'c1'.repeat(16);
+const ID = 41;
 const CATALOG = { index: 90, through: 77, live: [41, 80], open: [60] };
 const RECORDS = Buffer.from('records');
 
@@ -162,7 +163,8 @@ for (const sectorBytes of [16 * 1024, 2 ** 30])
       const [, flags] = /flags:\s*(\d+)/.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, 'latin1'))!;
       return (Number.parseInt(flags!, 8) & constants.O_DIRECT) !== 0 && (position | length) % sectorBytes !== 0;
     };
-    const [{ write }, { readAt }] = [prototype, addon()];
+    const { write } = prototype;
+    const { readAt } = addon();
     context.mock.method(
       prototype,
       'write',

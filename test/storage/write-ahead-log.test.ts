@@ -82,7 +82,8 @@ test('random appends, cuts and trims that nobody awaits read like an array, in e
   const directory = temporaryDirectory();
   const random = new Random(1);
   const below = (bound: number): number => random.integer(0, bound);
-  let [first, made] = [1, 0];
+  let first = 1;
+  let made = 0;
   const entries: string[] = [];
   const check = async (log: LogReader): Promise<void> => {
     assert.deepEqual([log.firstIndex, log.lastIndex], [first, first + entries.length - 1]);
@@ -129,16 +130,16 @@ test('random appends, cuts and trims that nobody awaits read like an array, in e
 test('a reader that has passed a cut is told, and one that has not never sees what was cut off', async () => {
   await using log = await open();
   await log.appendBatch(letters('abcde'));
-  const [early, late, reading, backwards] = [
-    log.follow(),
-    log.follow({ from: 3 }),
-    log.read(),
-    log.read({ reverse: true }),
-  ] as const;
+  const early = log.follow();
+  const late = log.follow({ from: 3 });
+  const reading = log.read();
+  const backwards = log.read({ reverse: true });
   assert.deepEqual(await Promise.all([early, late, reading, backwards].map(next)), ['a', 'c', 'a', 'e']);
   const gone = { code: 'RANGE_GONE', nextIndex: 3 };
   const waiting = assert.rejects(log.follow({ from: 6 }).next(), gone);
-  const [unstarted, kept, cut] = [log.read(), log.get(2), log.get(3)];
+  const unstarted = log.read();
+  const kept = log.get(2);
+  const cut = log.get(3);
   await Promise.all([log.truncateSuffix(3), log.appendBatch(letters('XYZ')), waiting]);
   assert.deepEqual([await next(early), await next(early)], ['b', 'X']);
   assert.deepEqual(

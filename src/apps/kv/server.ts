@@ -161,7 +161,8 @@ class Connection {
     while (this.#unparsed.length > 0 && !this.#isFull && this.#turnBytes < TURN_BYTES) {
       const chunk = this.#unparsed.shift()!;
       this.#turnBytes += chunk.length;
-      const [first, bytesBefore] = [this.#waiting.length, this.#waitingBytes];
+      const first = this.#waiting.length;
+      const bytesBefore = this.#waitingBytes;
       this.#interpret(chunk);
       this.#detach(first, MAX_PINNED_RATIO * (this.#waitingBytes - bytesBefore));
     }
@@ -332,7 +333,8 @@ function failure(task: Task, isFirst: boolean, error: unknown): string {
 }
 
 const NULL = Buffer.from('_\r\n');
-const [BULK, LINE_FEED] = [0x24, 0x0a];
+const BULK = 0x24;
+const LINE_FEED = 0x0a;
 
 /** Converts replies to version 3 of the Redis protocol. Of the types that the store uses, only nil differs. */
 function inVersion3(replies: Uint8Array): Uint8Array {

@@ -30,7 +30,8 @@ export const offsetIn = (stream: Lineage, index: number): string => formatOffset
 /** `what` names the header or parameter for the refusal. */
 export function parseOffset(text: string, what: string): Position {
   const match = OFFSET.exec(text);
-  const [origin, position] = [Number(match?.[1]), Number(match?.[2])];
+  const origin = Number(match?.[1]);
+  const position = Number(match?.[2]);
   if (Number.isSafeInteger(origin) && Number.isSafeInteger(position))
     return { index: Math.floor(position / POSITIONS_PER_RECORD) + 1, origin };
   throw malformed(`${what} is no offset that this server has given out`);

@@ -238,7 +238,10 @@ function requestIn(exchange: Exchange, log: string): ReadRequest {
     if (other !== undefined) throw malformed(`${name} is given twice`);
     return value;
   };
-  const [live, given, cursor, timeout] = [single('live'), single('offset'), single('cursor'), single('timeout')];
+  const live = single('live');
+  const given = single('offset');
+  const cursor = single('cursor');
+  const timeout = single('timeout');
   if (live !== null && live !== 'long-poll' && live !== 'sse') throw malformed('live is long-poll or sse');
   if (live !== null && given === null) throw malformed('a live read needs an offset; -1 is the beginning');
   const offset = (live === 'sse' && exchange.header('last-event-id')) || (given ?? '-1');
@@ -439,7 +442,8 @@ export class Chunk implements Span {
     });
     // A browser's EventSource sends the last `id` back when it reconnects.
     if (this.isEmpty) return Buffer.from(`event: control\ndata:${control}\nid:${offset}\n\n`, 'latin1');
-    const [head, foot] = ['event: data\ndata:', `\nid:${offset}\n\nevent: control\ndata:${control}\n\n`];
+    const head = 'event: data\ndata:';
+    const foot = `\nid:${offset}\n\nevent: control\ndata:${control}\n\n`;
     if (!isText(this.stream)) return Buffer.from(`${head}${this.body.toString('base64')}${foot}`, 'latin1');
     const events = Buffer.allocUnsafe(head.length + copyLines(this.body, null) + foot.length);
     events.write(head);
@@ -448,7 +452,9 @@ export class Chunk implements Span {
   }
 }
 
-const [LINE_FEED, RETURN, SPACE] = [0x0a, 0x0d, 0x20];
+const LINE_FEED = 0x0a;
+const RETURN = 0x0d;
+const SPACE = 0x20;
 const NEXT_LINE = Buffer.from('\ndata:');
 
 /**

@@ -84,10 +84,12 @@ export function retentionIn(exchange: Exchange): Retention | null {
 }
 
 export function expiryIn(exchange: Exchange): Omit<Settings, 'contentType'> | null {
-  const [ttl, at] = [integerIn(exchange, 'stream-ttl'), exchange.header('stream-expires-at')];
+  const ttl = integerIn(exchange, 'stream-ttl');
+  const at = exchange.header('stream-expires-at');
   if (at === undefined) return ttl === undefined ? null : { expiry: EXPIRY.ttl, expiryValue: ttl };
   if (ttl !== undefined) throw malformed('stream-ttl and stream-expires-at exclude each other');
-  const [day, millis] = [RFC_3339.exec(at)?.[1], Date.parse(at)];
+  const day = RFC_3339.exec(at)?.[1];
+  const millis = Date.parse(at);
   // `Date` takes the 30th of February for a day in March.
   if (day === undefined || Number.isNaN(millis) || !new Date(day).toISOString().startsWith(day))
     throw malformed('stream-expires-at is a time of RFC 3339, such as 2030-01-31T12:00:00Z');

@@ -148,7 +148,8 @@ export class Creator {
   }
 
   async create(exchange: Exchange, log: string): Promise<void> {
-    const [source, closes] = [exchange.header('stream-forked-from'), closesIn(exchange)];
+    const source = exchange.header('stream-forked-from');
+    const closes = closesIn(exchange);
     const retention = retentionIn(exchange) ?? {};
     const plan = source === undefined ? planStream(exchange) : await planFork(this.#store, exchange, source);
     const answer = await this.#apply({ kind: STREAM_OPERATION.create, log, closes, retention, ...plan }, exchange);
@@ -197,7 +198,8 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   const offset = exchange.header('stream-fork-offset');
   const position = offset === undefined ? null : parseOffset(offset, 'stream-fork-offset');
   const subOffset = integerIn(exchange, 'stream-fork-sub-offset') ?? 0;
-  const [wantedType, wantedExpiry] = [contentTypeIn(exchange), expiryIn(exchange)];
+  const wantedType = contentTypeIn(exchange);
+  const wantedExpiry = expiryIn(exchange);
   const source = await store.describe(name, exchange);
   if (source === 'missing') throw new Refusal(404, `there is no stream ${name} to fork`);
   if (source === 'softDeleted') throw new Refusal(409, `the stream ${name} was deleted`);

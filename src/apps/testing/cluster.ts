@@ -129,7 +129,8 @@ export async function testCluster<Of extends Machine = Machine>(
     services,
   });
   const service = await Client.connect({ workers: servers.addresses });
-  const [faults, advances] = [new OneAtATime(), new OneAtATime()];
+  const faults = new OneAtATime();
+  const advances = new OneAtATime();
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     servers.interrupt();

@@ -274,7 +274,10 @@ export class CatchUp {
     for (const [key, { asOf, unread }] of this.#donors) {
       const canTell = (asOf.index > prev.index || asOf.term > prev.term) && !unread.has(prev.index);
       const load = this.#underWay(key).length;
-      if (canTell && load < leastLoad && this.#state.linked(key)) [best, leastLoad] = [key, load];
+      if (canTell && load < leastLoad && this.#state.linked(key)) {
+        best = key;
+        leastLoad = load;
+      }
     }
     return best;
   }

@@ -142,7 +142,8 @@ const FORM_TYPE = /^\s*(text\/plain|application\/x-www-form-urlencoded|multipart
 function mayBeForged({ method, headers }: RequestHead): boolean {
   if (method !== 'POST' || headers.has('x-requested-with') || !FORM_TYPE.test(headers.get('content-type') ?? ''))
     return false;
-  const [site, origin] = [headers.get('sec-fetch-site'), headers.get('origin')];
+  const site = headers.get('sec-fetch-site');
+  const origin = headers.get('origin');
   if (site !== undefined) return site !== 'same-origin';
   return origin !== undefined && origin.replace(/^https?:\/\//, '') !== headers.get('host');
 }

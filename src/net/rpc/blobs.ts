@@ -84,7 +84,8 @@ export async function writeBlob(
   describe: () => Descriptor | null = () => null,
 ): Promise<readonly BlobHolder[]> {
   let wake = (): void => {};
-  const [upload, all] = [++uploads, links.map((link) => new Upload(link, () => wake()))];
+  const upload = ++uploads;
+  const all = links.map((link) => new Upload(link, () => wake()));
   const going = (): Upload[] => all.filter(({ error }) => error === null);
   // Nothing relies on a blob before a quorum has it. So it counts as not stored, even if some scribes keep it.
   const tooFew = (): Error =>

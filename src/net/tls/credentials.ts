@@ -408,7 +408,9 @@ async function read(directory: string): Promise<Material> {
       throw bad(`cannot read ${join(directory, file)}: ${cause.message}`, cause);
     });
   // One after the other, so that the same missing files always give the same error.
-  const [key, certificates, bundle] = [await load('tls.key'), await load('tls.crt'), await load('ca.crt')];
+  const key = await load('tls.key');
+  const certificates = await load('tls.crt');
+  const bundle = await load('ca.crt');
   const revoked = await readFile(join(directory, REVOKED), 'utf8').catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT') return '';
     throw bad(`cannot read ${join(directory, REVOKED)}: ${cause.message}`, cause);

@@ -352,7 +352,8 @@ export class Client implements LogService {
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
-      const [{ commands }, build] = [frame[0]!, proposalOf(frame, memory)];
+      const { commands } = frame[0]!;
+      const build = proposalOf(frame, memory);
       const { body, isBodyLent } = commands;
       const encode = (request: number) =>
         body === undefined

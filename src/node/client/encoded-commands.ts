@@ -76,7 +76,8 @@ export class EncodedCommands {
 
   /** `bytes` must have been checked. */
   addBody(bytes: Uint8Array): void {
-    const [headroom, memory] = [PROPOSAL_HEAD_BYTES + this.bytes, [] as Buffer[]];
+    const headroom = PROPOSAL_HEAD_BYTES + this.bytes;
+    const memory: Buffer[] = [];
     const allocate = (length: number): Uint8Array => {
       memory.push(bodyPool.take(headroom + length));
       return memory.at(-1)!.subarray(headroom, headroom + length);

@@ -70,7 +70,8 @@ function unflattenApply(flat: FlatTask): ApplyTask {
     let restored: PlacedBatch['restored'];
     let nodeMajor: number | undefined;
     if (sectionBytes === null) {
-      const [lastIndex, holds] = [fields[at++]!, fields[at++] === 1];
+      const lastIndex = fields[at++]!;
+      const holds = fields[at++] === 1;
       if (lastIndex !== NONE) restored = { lastIndex, holds };
       nodeMajor = fields[at++] || undefined;
     }

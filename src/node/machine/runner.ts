@@ -106,7 +106,10 @@ export class Runner {
 
   /** Builds that log no checkpoints have summed otherwise, and some workers may have started from their snapshots. */
   #nameVersion(nodeMajor: number): void {
-    if (this.nodeMajor === 0) [this.#checksum, this.lastCommandIndex] = [0, this.#appliedIndex];
+    if (this.nodeMajor === 0) {
+      this.#checksum = 0;
+      this.lastCommandIndex = this.#appliedIndex;
+    }
     this.nodeMajor = nodeMajor;
   }
 

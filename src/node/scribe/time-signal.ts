@@ -30,7 +30,8 @@ export class TimeSignal {
 
   #poll(): void {
     this.#cancel = systemClock.setTimer(POLL_MILLIS, () => this.#poll());
-    const [at, wallMillis] = [systemClock.now(), systemClock.wallMillis()];
+    const at = systemClock.now();
+    const wallMillis = systemClock.wallMillis();
     const elapsed = at - this.#told.at;
     if (elapsed < REPEAT_MILLIS && Math.abs(wallMillis - this.#told.wallMillis - elapsed) < STEP_MILLIS) return;
     this.#told = { at, wallMillis };

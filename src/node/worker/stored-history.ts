@@ -155,11 +155,9 @@ export class HistoryOnScribes implements StoredHistory {
 
   /** `enough` scribes include one of each quorum. So one of them has the end of each pack, once a quorum has seen all bodies. */
   async #listPacks(): Promise<{ readonly answers: readonly PackList[]; readonly enough: number }> {
-    const [holders, { quorum }, lastBody] = [
-      this.#voters,
-      storageOf(this.#known.configuration()),
-      this.#known.lastBody(),
-    ];
+    const holders = this.#voters;
+    const { quorum } = storageOf(this.#known.configuration());
+    const lastBody = this.#known.lastBody();
     if (lastBody !== null) await keepBodies(holders, quorum, lastBody);
     const enough = holders.length - quorum + 1;
     const { answers, failed } = await listPacks(holders, enough);

@@ -84,7 +84,8 @@ export class Archive {
 
   /** Does no I/O. See plan/ for what to make of the names. */
   lister(signal?: AbortSignal): Lister {
-    const [store, prefix] = [this.#store, this.#path('')];
+    const store = this.#store;
+    const prefix = this.#path('');
     async function* list(folder: string, startAfter?: string) {
       for await (const object of store.list(prefix + folder, startAfter && prefix + startAfter, signal))
         yield { ...object, key: object.key.slice(prefix.length) };
@@ -124,7 +125,8 @@ export class Archive {
     signal?: AbortSignal,
   ): Promise<SnapshotName> {
     const name = nameOfSnapshot(head.snapshot);
-    let [part, held] = [0, [] as Uint8Array[]];
+    let part = 0;
+    let held: Uint8Array[] = [];
     const putPart = (): Promise<void> => this.#put('part', partKey(uploadOf(name), part++), encodePart(held), signal);
     for await (const block of checkedBlocks(head.snapshot, 'the snapshot for the archive', blocks)) {
       if (held.push(block) < PART_BLOCKS) continue;

@@ -69,13 +69,17 @@ export class Lister {
   async packsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
     const sizes = new Map<number, number>();
-    let [packs, passed] = [this.packs(wanted[0]), 0];
+    let packs = this.packs(wanted[0]);
+    let passed = 0;
     for (let position = 0; position < wanted.length; ) {
       const pack = await firstOf(packs);
       if (pack === undefined) break;
       for (; position < wanted.length && wanted[position]! <= pack.id; position++, passed = 0)
         if (wanted[position] === pack.id) sizes.set(pack.id, pack.bytes);
-      if (++passed === PAGE_NAMES) [packs, passed] = [this.packs(wanted[position]), 0];
+      if (++passed === PAGE_NAMES) {
+        packs = this.packs(wanted[position]);
+        passed = 0;
+      }
     }
     return sizes;
   }
@@ -228,7 +232,8 @@ class Cursor<Name> {
       const object = await firstOf(this.#objects);
       if (object === undefined) {
         if (!this.#isStale) return undefined;
-        [this.#objects, this.#isStale] = [null, false];
+        this.#objects = null;
+        this.#isStale = false;
         continue;
       }
       this.#lastKey = object.key;

@@ -211,7 +211,8 @@ export class BlobFiles {
 
   /** Yields a whole copy in order. Each piece is valid until the next. Throws as `read` does. */
   async *pieces(id: BlobId): AsyncGenerator<Piece, void> {
-    const [end, step] = [this.#copyOf(id).blocks, blocksIn(STEP_BYTES)];
+    const end = this.#copyOf(id).blocks;
+    const step = blocksIn(STEP_BYTES);
     const memory = Buffer.allocUnsafeSlow(pieceBytesOf(Math.min(end, step)));
     for (let block = 0; block < end; block += step) {
       const blocks = Math.min(step, end - block);
@@ -331,7 +332,8 @@ export class BlobFiles {
       await this.#renaming.get(id);
       if (copy !== this.#copyOf(id)) return await this.#notingDamage(id, read);
       if (!DAMAGE.includes(codeOf(cause))) throw cannotRead(describeBlob(id), cause);
-      const [why, isFirst] = [`${describeBlob(id)} is damaged: ${(cause as Error).message}`, !copy.isDamaged];
+      const why = `${describeBlob(id)} is damaged: ${(cause as Error).message}`;
+      const isFirst = !copy.isDamaged;
       copy.isDamaged = true;
       if (isFirst) this.onDamage(id, why);
       throw new ScriptoriumError('CORRUPT', why, { cause });

@@ -102,8 +102,10 @@ export class KeptSegments {
 
   drop(runs: readonly Run[]): void {
     const dropped = new Set(runs);
-    for (const segment of new Set(runs.map((run) => this.#segments.get(run.segment)!)))
-      [segment.runs, segment.liveBlocks] = [segment.runs.filter((run) => !dropped.has(run)), undefined];
+    for (const segment of new Set(runs.map((run) => this.#segments.get(run.segment)!))) {
+      segment.runs = segment.runs.filter((run) => !dropped.has(run));
+      segment.liveBlocks = undefined;
+    }
   }
 
   /** From now on, the runs so far outlast a crash without the log. */

@@ -71,7 +71,8 @@ export class NewFile {
 
   async #writeStage(): Promise<void> {
     this.#file ??= await open(this.#temporary, this.#isAllocated ? 'r+' : 'wx', 0o600);
-    const [start, length] = [this.#writtenBytes, this.#stagedBytes];
+    const start = this.#writtenBytes;
+    const length = this.#stagedBytes;
     if (start - this.#syncedBytes >= MAX_UNSYNCED_BYTES && length === STAGE_BYTES) {
       await this.#file.datasync();
       this.#syncedBytes = start;

@@ -12,6 +12,7 @@ export interface Environment extends Pick<MeasuredSystem, 'transport' | 'directI
 }
 
 export function describeEnvironment({ scribes, writeMode, transport, directIo }: MeasuredSystem): Environment {
-  const [time, loadAverage] = [new Date().toISOString(), loadavg()[0] ?? 0];
+  const time = new Date().toISOString();
+  const loadAverage = loadavg()[0] ?? 0;
   return { time, node: process.version, version: VERSION, loadAverage, scribes, writeMode, transport, directIo };
 }

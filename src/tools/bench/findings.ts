@@ -138,7 +138,8 @@ export function tilesOf(run: BenchRun): Tile[] {
 function lateCallsOf({ result, load }: BenchReport): string[] {
   const { latencyMicros, serviceMicros } = result;
   if (load.rate === null || latencyMicros.p99 < 1.1 * serviceMicros.p99) return [];
-  const [due, made] = [formatMicros(latencyMicros.p99), formatMicros(serviceMicros.p99)];
+  const due = formatMicros(latencyMicros.p99);
+  const made = formatMicros(serviceMicros.p99);
   return [`calls had to wait for others: p99 is ${due} from when they were due, ${made} from when made`];
 }
 

@@ -58,7 +58,8 @@ const ALIKE = 1.15;
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const proofs = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
   const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {
-    const [line, micros] = [`${batch} per call, ${formatSize(valueBytes)}`, result.latencyMicros[percentile]];
+    const line = `${batch} per call, ${formatSize(valueBytes)}`;
+    const micros = result.latencyMicros[percentile];
     return rate === null ? [] : { line, outstanding: rate, throughput: rate, micros, isChosen: proofs.includes(time) };
   });
   return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {

@@ -19,7 +19,8 @@ const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}
 
 const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
   fleet.serversOn(host).map((server) => {
-    const [name, path] = [unitNameOf(fleet, server), unitPathOf(fleet, server)];
+    const name = unitNameOf(fleet, server);
+    const path = unitPathOf(fleet, server);
     return sh`if [ -f ${path} ]; then
       systemctl disable --quiet --now ${name}; rm ${path}; systemctl daemon-reload
       systemctl reset-failed ${name} 2>/dev/null || true

@@ -22,9 +22,11 @@ export const totalCpuSeconds = (pids: readonly number[]): number => sum(pids.map
 
 /** Returns a function that tells, from this call on, the CPU time of these processes, and other programs' share of the processors. */
 export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
-  const [before, ownBefore] = [processorTimes(), totalCpuSeconds(pids)];
+  const before = processorTimes();
+  const ownBefore = totalCpuSeconds(pids);
   return () => {
-    const [now, own] = [processorTimes(), totalCpuSeconds(pids) - ownBefore];
+    const now = processorTimes();
+    const own = totalCpuSeconds(pids) - ownBefore;
     const spent = (time: keyof typeof now): number => now[time] - before[time];
     const others = (spent('busyMillis') - spent('stolenMillis') - 1000 * own) / (spent('totalMillis') || 1);
     return { cpuSeconds: own, othersShare: Math.min(1, Math.max(0, others)) };

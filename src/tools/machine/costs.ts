@@ -33,8 +33,11 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
     why: '',
     micros: [] as number[],
   }));
-  const [next, end] = [machine.mix(), performance.now() + MEASURE_MILLIS];
-  let [index, bytes, calls] = [0, 0, 0];
+  const next = machine.mix();
+  const end = performance.now() + MEASURE_MILLIS;
+  let index = 0;
+  let bytes = 0;
+  let calls = 0;
   while (performance.now() < end && bytes < MAX_BYTES) {
     const entries = Array.from({ length: ROUNDS_AT_ONCE * rows.length }, (_, at) => {
       const call = at % rows.length === 0 ? null : next();

@@ -43,7 +43,8 @@ export class HostWatch {
     const from = busyShares.length;
     while (busyShares.length < Math.round(seconds)) busyShares.push(0);
     const ask = async (peer: Peer): Promise<number> => {
-      const [start, before] = [performance.now(), this.#last.get(peer.address)?.processors];
+      const start = performance.now();
+      const before = this.#last.get(peer.address)?.processors;
       const usage = await askUsage(peer);
       if (usage === null) return 0;
       this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
@@ -61,7 +62,8 @@ export class HostWatch {
   noteMemory(seconds: number): void {
     const largest = (all: readonly string[]) =>
       Math.max(0, ...all.map((it) => this.#last.get(it)?.residentBytes ?? 0)) || null;
-    const [workerBytes, scribeBytes] = [largest(this.#servers.workers.map(workerAt)), largest(this.#scribes)];
+    const workerBytes = largest(this.#servers.workers.map(workerAt));
+    const scribeBytes = largest(this.#scribes);
     this.found.memory.push({ seconds, ownBytes: process.memoryUsage.rss(), workerBytes, scribeBytes });
   }
 }

@@ -100,7 +100,8 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
 /** Rejects with IO_ERROR if the cluster cannot be started. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
   const scratch = scratchDirectory();
-  const [clocks, store] = [new Clocks(scratch.path), new HarmedStore(scratch.path)];
+  const clocks = new Clocks(scratch.path);
+  const store = new HarmedStore(scratch.path);
   const hasArchive = options.faults.some((name) => ARCHIVE_FAULTS.includes(name));
   const cluster = await startCluster(options, clocks, hasArchive ? store.url : null).catch((cause: Error) => {
     scratch.remove();

@@ -371,7 +371,8 @@ export class Tuning {
   }
 
   async #pairs(load: Load, setting: Setting, untilPart: number) {
-    const [defaults, fixed] = [new Series(load), new Series(load, setting)];
+    const defaults = new Series(load);
+    const fixed = new Series(load, setting);
     await this.#takeTurns([defaults, fixed], untilPart, () => true, MIN_PAIRS);
     const before = defaults.throughputs;
     const ratios = fixed.throughputs.map((throughput, round) => throughput / before[round]!).filter(Number.isFinite);

@@ -24,7 +24,8 @@ export const settingInWords = (setting: Setting | null): string =>
 function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): string {
   const withCalls = (outstanding: number): Point | undefined =>
     points.find((other) => other.batch === point.batch && other.outstanding === outstanding);
-  const [half, twice] = [withCalls(point.outstanding / 2), withCalls(point.outstanding * 2)];
+  const half = withCalls(point.outstanding / 2);
+  const twice = withCalls(point.outstanding * 2);
   const lost = half === undefined ? 0 : 1 - half.throughput / point.throughput;
   const less = lost > 0 ? `half as many give ${formatShare(lost)} less throughput, and ` : '';
   const more =

@@ -151,7 +151,8 @@ test('pages of keys have every key that exists throughout, whatever is deleted m
 });
 
 test('C01 M10: a store from a snapshot of several pieces answers as the old one, and makes the same snapshots', () => {
-  const [old, restored] = [newStore(), newStore()];
+  const old = newStore();
+  const restored = newStore();
   const keys = Array.from({ length: 1000 }, (_, number) => `\xff${number}`);
   for (const [length, key] of keys.entries()) old.line(`SET ${key} ${'\x80'.repeat(length)}`);
   old.line(`DEL ${keys[7]}`);

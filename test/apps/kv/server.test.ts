@@ -115,7 +115,8 @@ test('C05 pipelined reads behind writes are answered in order however large thei
   const { server, log } = await start();
   const socket = await open(server);
   const value = (number: number): string => String(number % 10).repeat(number % 3 === 0 ? 300_000 : 5000);
-  let [input, output] = ['', ''];
+  let input = '';
+  let output = '';
   for (let number = 0; number < 60; number++) {
     input += request('SET', 'a', value(number)) + request('GET', 'a') + request('STRLEN', 'a') + request('GETDEL', 'a');
     const text = value(number);
@@ -359,7 +360,8 @@ test('C05 a flood of requests that need no data leaves turns to others, and is a
   const interpret = context.mock.method(Session.prototype, 'interpret').mock;
   let hasEnded = false;
   const replies = untilEnd((await open(server)).end('INFO\n'.repeat(5000)), '').finally(() => (hasEnded = true));
-  let [turns, maxRequests] = [0, 0];
+  let turns = 0;
+  let maxRequests = 0;
   for (; !hasEnded; turns++) {
     interpret.resetCalls();
     await new Promise((resolve) => setImmediate(resolve));
@@ -435,7 +437,8 @@ test('a client that closes its side after its last request gets all replies', as
 
 test('close answers what is being answered and closes', async () => {
   const { server } = await start();
-  const [busy, idle] = [await open(server), await open(server)];
+  const busy = await open(server);
+  const idle = await open(server);
   await expectTalk(busy, 'PING\r\n', '+PONG\r\n');
   busy.write('SET a 1\r\n');
   await once(busy, 'readable');

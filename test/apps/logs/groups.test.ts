@@ -95,7 +95,8 @@ test('an exhausted record is a dead letter once, however many consumers find it'
   const { local, group, take, letters } = await withJobs(2, { maxDeliveries: 2, deadLetter: 'failed' });
   await take(2);
   local.now += 100;
-  const [[one], [two]] = [await take(2), await take(2)];
+  const [one] = await take(2);
+  const [two] = await take(2);
   await two.ack();
   const early = { kind: GROUP_OPERATION.deadLetter, log: 'jobs', id: valueIn(local, OPEN), index: 1, record: job(1) };
   assert.equal(valueIn(local, early), 0, 'the last delivery has its time');
@@ -215,7 +216,8 @@ test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
   const { local, group, take, letters } = await withJobs(4, { maxDeliveries: 2, deadLetter: 'failed' });
   const [one, two] = await take(3);
   await two.release({ delayMillis: 1000 });
-  const [snapshot, status] = [local.snapshot(), await group.status()];
+  const snapshot = local.snapshot();
+  const status = await group.status();
   local.restart();
   assert.deepEqual([local.snapshot(), await group.status()], [snapshot, status]);
   assert.deepEqual([await one.ack(), await two.ack()], [true, false]);

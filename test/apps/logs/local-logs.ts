@@ -108,7 +108,8 @@ export class LocalLogs {
 
   /** Returns a function that restores the cluster to the present moment. */
   backUp(): (holds?: boolean) => void {
-    const [pieces, lastIndex] = [this.#pieces(), this.index];
+    const pieces = this.#pieces();
+    const lastIndex = this.index;
     return (holds = false) => {
       this.restart(pieces.map((piece) => piece.slice()));
       this.index += 2 ** 32;

@@ -60,7 +60,8 @@ test('logs from a snapshot answer like those that made it, and both like simple 
         const expected = all[name] as Expected;
         const nextIndex = nextOf(expected);
         const onBoth = async <Result>(call: (log: NamedLog) => Promise<Result>): Promise<Result> => {
-          const [result, other] = [await call(sites[0].logs.log(name)), await call(sites[1].logs.log(name))];
+          const result = await call(sites[0].logs.log(name));
+          const other = await call(sites[1].logs.log(name));
           assert.deepEqual(result, other);
           return result;
         };

@@ -68,7 +68,8 @@ test('only who acquired a log last can change it, also after it was deleted', as
 });
 
 test('after the indexes of the cluster have leapt, fences are above all that were lost with them', async () => {
-  const [lost, restored] = [new LocalLogs(), new LocalLogs()];
+  const lost = new LocalLogs();
+  const restored = new LocalLogs();
   const fences = await Promise.all(Array.from({ length: 100 }, () => lost.logs.log('a').acquire()));
   restored.index = 2 ** 32;
   assert.ok((await restored.logs.log('a').acquire()) > Math.max(...fences));

@@ -69,7 +69,8 @@ test('whatever fails, logs read as they were written, and in the end only their 
           if (step.kind === 'failOver') world.failOver();
           if (step.kind === 'dropLog') world.packs.log.clear();
           if (!('name' in step)) continue;
-          const [log, expected] = [world.logs.log(step.name), model.get(step.name)!];
+          const log = world.logs.log(step.name);
+          const expected = model.get(step.name)!;
           if (step.kind === 'append') {
             const texts = step.sizes.map((size, at) => `${world.index}.${at}`.padEnd(size, '-').slice(0, size));
             await log.appendBatch(texts.map((text) => Buffer.from(text)));
@@ -86,7 +87,8 @@ test('whatever fails, logs read as they were written, and in the end only their 
             await log.delete();
             Object.assign(expected, { next: 1, records: [] });
           } else if (expected.records.length > 0) {
-            const [wanted, all] = [expected.records[step.at % expected.records.length]!, expected.records];
+            const wanted = expected.records[step.at % expected.records.length]!;
+            const all = expected.records;
             const read = readAll(log, { from: wanted.index, limit: 1 }).then(
               // A read that had to ask again may see a log that was deleted and made anew.
               (found) => void (expected.records === all && assert.deepEqual(found, [wanted])),
@@ -211,7 +213,8 @@ test('a log with very many extents is restored, and has them moved', async (cont
 
 test('a quiet log does not keep the packs of a busy one', async (context) => {
   const world = new PackedLogs(context, 16 * 1024);
-  const [quiet, busy] = [world.logs.log('quiet'), world.logs.log('busy')];
+  const quiet = world.logs.log('quiet');
+  const busy = world.logs.log('busy');
   for (let round = 0; round < 6; round++) {
     await Promise.all([quiet.append(Buffer.alloc(600)), busy.appendBatch(Array(20).fill(Buffer.alloc(500)))]);
     await world.pass(2000);
@@ -290,7 +293,8 @@ test('a move that does not agree with the log, or comes in an outdated pack, dro
   ];
   for (const wrong of [...mistakes, { oldestMillis: 1 }])
     assert.equal((await commit(await open(), { ...right, ...wrong })).value, 0, JSON.stringify(wrong));
-  const [outdated, newest] = [await open(), await open()];
+  const outdated = await open();
+  const newest = await open();
   for (let later = 1; later < MAX_LATER_PACKS; later++) await open();
   assert.equal((await commit(outdated, right)).status, TIER_STATUS.stale);
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [60, []]);
@@ -310,7 +314,8 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   };
   const live = (): number[] => ledger.catalog.packs.map(({ id }) => id);
   const shared = place(origin, 4);
-  const [inExtent, inTail] = [origin.fork(3), origin.fork(6)];
+  const inExtent = origin.fork(3);
+  const inTail = origin.fork(6);
   origin.truncatePrefix(6);
   assert.deepEqual([inTail.nextIndex, inTail.byteLength, ledger.tailBytes], [6, 100, 20]);
   inTail.truncatePrefix(5);
@@ -411,7 +416,8 @@ describe('eviction', () => {
 
 describe('a read of a pack', () => {
   const setUp = () => {
-    const [scribes, archive] = [new MemoryPacks(), new MemoryArchive()];
+    const scribes = new MemoryPacks();
+    const archive = new MemoryArchive();
     archive.stored.set(1, Buffer.from('cold')).set(2, Buffer.from('newly cold'));
     archive.through = 1;
     return { scribes, archive, packs: new TieredPacks(scribes, () => archive) };

@@ -98,9 +98,12 @@ class Run {
   }
 
   async #runProcess(): Promise<void> {
-    const [random, stop, { service }] = [this.#random, new AbortController(), this.local];
+    const random = this.#random;
+    const stop = new AbortController();
+    const { service } = this.local;
     const concurrency = random.integer(1, 5);
-    let [isDead, running] = [false, 0];
+    let isDead = false;
+    let running = 0;
     const travel = async (): Promise<void> => {
       await pause(random.integer(0, 100));
       if (this.#isDone || random.chance(0.02)) stop.abort();
@@ -135,8 +138,10 @@ class Run {
 
 /** Whenever nothing else is left to do, the time leaps to the next timer. */
 async function simulate(create: () => Run): Promise<void> {
-  const [real, timers] = [{ ...systemClock }, new Set<{ at: number; callback: () => void }>()];
-  let [now, hasEnded] = [1000, false];
+  const real = { ...systemClock };
+  const timers = new Set<{ at: number; callback: () => void }>();
+  let now = 1000;
+  let hasEnded = false;
   systemClock.now = () => now;
   systemClock.setTimer = (millis, callback) => {
     const timer = { at: now + Math.ceil(millis), callback };
@@ -153,7 +158,8 @@ async function simulate(create: () => Run): Promise<void> {
       const [next] = [...timers].sort((one, other) => one.at - other.at);
       assert.ok(next !== undefined && now < LONGEST_RUN_MILLIS, 'the group is stuck');
       timers.delete(next);
-      [now, run.local.now] = [next.at, next.at];
+      now = next.at;
+      run.local.now = next.at;
       next.callback();
     }
     await ended;

@@ -53,7 +53,8 @@ const isDone = async (group: ConsumerGroup): Promise<boolean> => (await group.st
 
 /** Works until the group is done, and resolves with the deliveries. */
 async function workOff(group: ConsumerGroup, handler: (message: Message) => unknown = () => {}, concurrency = 4) {
-  const [stop, seen] = [new AbortController(), [] as string[]];
+  const stop = new AbortController();
+  const seen: string[] = [];
   const options = { concurrency, signal: stop.signal, onError: () => {} };
   const working = group.work((message) => seen.push(shown(message)) && handler(message), options);
   await Promise.all([working, until(() => isDone(group)).finally(() => stop.abort())]);
@@ -77,7 +78,8 @@ test('clean stops use up no delivery', async () => {
 
 test('a stop at any step before the handler uses up no delivery', async () => {
   for (const step of [GROUP_OPERATION.receive, GROUP_OPERATION.deliverShared]) {
-    const [{ group, connect }, stop] = [await withJobs(2), new AbortController()];
+    const { group, connect } = await withJobs(2);
+    const stop = new AbortController();
     const stopped = connect({ afterWrite: (kind) => kind === step && stop.abort() }).group('mail');
     await stopped.work(() => {}, { concurrency: 2, signal: stop.signal });
     assert.equal(await workOff(group), '1×1 2×1');
@@ -118,7 +120,8 @@ test('consume yields a record with its whole deadline, and none that another has
 
 test('work runs so many handlers at once, and a stop waits for them', async () => {
   const { group } = await withJobs(5);
-  const [stop, ends] = [new AbortController(), [] as ((value?: unknown) => void)[]];
+  const stop = new AbortController();
+  const ends: ((value?: unknown) => void)[] = [];
   const working = group.work(() => new Promise((end) => ends.push(end)), { concurrency: 3, signal: stop.signal });
   await until(() => ends.length === 3);
   ends[1]?.();
@@ -134,7 +137,8 @@ test('work runs so many handlers at once, and a stop waits for them', async () =
 
 test('work keeps a record while it is read and while its handler runs', async () => {
   const { local, group, connect } = await withJobs(1, { ackMillis: 30 });
-  const [writes, stolen] = [new EventEmitter(), [] as Message[]];
+  const writes = new EventEmitter();
+  const stolen: Message[] = [];
   const takeLong = async (): Promise<void> => {
     for (let step = 0; step < 3; step++) {
       local.now += 20;
@@ -228,7 +232,8 @@ test('silence over a last delivery brings no further one, unless that was also t
 });
 
 test('a stop during an election takes back the count of a record that no handler has got', async () => {
-  const [{ group, connect }, stop] = [await withJobs(1), new AbortController()];
+  const { group, connect } = await withJobs(1);
+  const stop = new AbortController();
   let failures = 2;
   const stopped = connect({
     afterWrite: (kind) => kind === GROUP_OPERATION.deliver && stop.abort(),
@@ -248,7 +253,8 @@ test('a long handler that has outlasted an outage does not keep the others from 
   }).group('mail');
   const handle = async ({ index }: Message): Promise<void> => {
     if (seen.add(index).size > 1) return;
-    [isAway, local.now] = [true, local.now + 30];
+    isAway = true;
+    local.now = local.now + 30;
     await log.append(Buffer.from('job 2'));
     await until(() => seen.has(2));
   };
@@ -257,7 +263,8 @@ test('a long handler that has outlasted an outage does not keep the others from 
 
 test('work tells of an outcome that came too late, but not if the handler has recorded its own', async () => {
   const { local, group } = await withJobs(3);
-  const [stop, told] = [new AbortController(), [] as string[]];
+  const stop = new AbortController();
+  const told: string[] = [];
   const handle = async (message: Message): Promise<unknown> => {
     if (message.index < 3) return await (message.index === 1 ? message.ack() : message.release());
     stop.abort();

@@ -57,7 +57,9 @@ class World {
     const effects = Buffer.alloc(bytes, `${this.replies} `);
     this.executed.push(effects);
     this.#inTransit = Buffer.concat([this.#inTransit, effects]);
-    const [number, shows, came] = [this.replies++, endOf(this.executed), this.#moment++];
+    const number = this.replies++;
+    const shows = endOf(this.executed);
+    const came = this.#moment++;
     this.barrier.after(() => {
       assert.ok(endOf(this.committed) >= shows, 'a reply shows only what is committed');
       assert.ok(this.#ledAt > came, 'the worker has led after the reply came');

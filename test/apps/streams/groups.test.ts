@@ -47,7 +47,8 @@ test('consumers end when the stream is closed and its last record is acknowledge
 test('a JSON stream takes dead letters, whatever the originals are', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 'failed', JSON_TYPE);
-  const [log, texts] = [local.logs.log('"deliveries":1,"json":'), ['{"a":\n1} ', '1,"b":2', '']];
+  const log = local.logs.log('"deliveries":1,"json":');
+  const texts = ['{"a":\n1} ', '1,"b":2', ''];
   await log.appendBatch(texts.map((text) => Buffer.from(text)));
   await failAll(log.group('mail', ONCE));
   assert.deepEqual(await originals(local), texts);
@@ -57,12 +58,14 @@ test('a JSON stream takes dead letters, whatever the originals are', async (cont
 
 test('the longest records of HTTP become dead letters, and one that cannot stops no group', async (context) => {
   const { local, ask } = await localStreams(context);
-  const [name, body] = ['n'.repeat(200), 'x'.repeat(16 * MIB)];
+  const name = 'n'.repeat(200);
+  const body = 'x'.repeat(16 * MIB);
   await ask('PUT', name, TEXT, body);
   assert.equal((await failAll(local.logs.log(name).group('g'.repeat(200), ONCE)))?.deadLetters, 1);
   assert.ok((await originals(local)).join('') === body);
   // Each letter of a letter is longer by the names of log and group.
-  const [worse, worst] = ['w'.repeat(200), 'x'.repeat(200)];
+  const worse = 'w'.repeat(200);
+  const worst = 'x'.repeat(200);
   await failAll(local.logs.log('failed').group('g'.repeat(200), { ...ONCE, deadLetter: worse }));
   const status = await failAll(local.logs.log(worse).group('g'.repeat(200), { ...ONCE, deadLetter: worst }));
   assert.deepEqual([status?.deadLetters, status?.refused], [0, 1]);
@@ -76,7 +79,8 @@ test('forks and dead letters wait while too many records are in memory', async (
   await ask('PUT', 'source', TEXT);
   for (let left = 256; left > 0; left--) await ask('POST', 'source', TEXT, 'x'.repeat(8192));
   for (let number = 1; number < 32; number++) await fork(`fork${number}`);
-  const [bytes, index] = [tailBytes(), local.index];
+  const bytes = tailBytes();
+  const index = local.index;
   const waiting = fork('last');
   while (local.index === index) await turn();
   assert.equal((await failAll(local.logs.log('jobs').group('mail', ONCE)))?.refused, 1);

@@ -54,7 +54,8 @@ for (const setting of ['', 'proxy_http_version 1.1;'])
     }
 
     // Once the head has left, the records go. nginx must not take what it got for the whole body.
-    const [{ read }, answered] = [local.service, port.status().responses[200]];
+    const { read } = local.service;
+    const answered = port.status().responses[200];
     local.service.read = async (...query) => {
       if (port.status().responses[200] !== answered) await local.logs.log('s').truncatePrefix(records.length);
       return await read(...query);

@@ -36,7 +36,8 @@ test('an offset holds up to the restored end, and one beyond it is told where th
 
 test('a fork takes the offsets of all epochs that it shares, also when its source is gone', async (context) => {
   const { local, ask, post, kept, lost } = await restored(context);
-  const [shared, later] = [await post('C'), await post('D')];
+  const shared = await post('C');
+  const later = await post('D');
   const forkAt = ({ offset }: typeof kept) =>
     ask('PUT', 'fork', { 'stream-forked-from': '/v1/stream/s', 'stream-fork-offset': offset });
   assert.deepEqual([(await forkAt(lost)).status, (await forkAt(shared)).status], [400, 201]);

@@ -36,7 +36,10 @@ async function failureOf(text: string, options?: CheckOptions): Promise<MachineC
   return failure;
 }
 
-const [OPEN, ACT, PEEK, RESTART] = ['commands.open()', 'commands.act()', 'queries.peek()', 'restart from a snapshot'];
+const OPEN = 'commands.open()';
+const ACT = 'commands.act()';
+const PEEK = 'queries.peek()';
+const RESTART = 'restart from a snapshot';
 const FAULTS = [
   {
     name: 'a counter in the module',

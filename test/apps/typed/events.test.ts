@@ -82,7 +82,8 @@ test('nobody can slip an event in among the dead letters', async (context) => {
   const { local, ask } = await localStreams(context, {}, till);
   const { commands, logs } = machineClient<typeof till>(local.service);
   const groupWith = (deadLetter: string) => logs.ledger.group('mail', { maxDeliveries: 1, deadLetter });
-  const [group, dead] = [groupWith('dead'), logs.log('dead')];
+  const group = groupWith('dead');
+  const dead = logs.log('dead');
   const forged = Buffer.from('{"log":"ledger","group":"mail","index":1,"deliveries":1,"json":{"cents":999}}');
   const isGuarded = async (): Promise<void> => {
     await assert.rejects(dead.append(forged), { code: 'FENCED', message: /dead letters/ });

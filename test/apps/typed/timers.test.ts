@@ -44,7 +44,9 @@ test('timers fire like a sorted list, through cancelling, replacing, rolling bac
   });
   fc.assert(
     fc.property(fc.array(entry, { size: 'medium' }), (entries) => {
-      let [table, now, count] = [new TimerTable(), 1, 0];
+      let table = new TimerTable();
+      let now = 1;
+      let count = 0;
       let list: { id: string | undefined; due: number; name: string }[] = [];
       for (const { changes, passed, throws, restores } of entries) {
         now += passed;
@@ -145,7 +147,8 @@ test('a delay that is no time is refused', () => {
 
 /** The service of timers, on a worker whose log is applied at once. */
 function leader() {
-  const [clock, table] = [new ManualClock(), new TimerTable()];
+  const clock = new ManualClock();
+  const table = new TimerTable();
   const start = clock.now() - 1;
   const now = (): number => clock.now() - start;
   const world = { leads: true, share: 0, proposals: 0, fired: 0 };
@@ -266,7 +269,8 @@ async function failedIn(running: Running): Promise<FailedTimer[]> {
 }
 
 test('a timer that throws is tried again with growing pauses, kept with its error, and fires once on request', async () => {
-  const [first, elsewhere] = [new Running(billing('a bad row')), new Running(billing('other words'))];
+  const first = new Running(billing('a bad row'));
+  const elsewhere = new Running(billing('other words'));
   for (const running of [first, elsewhere]) {
     running.call('set', ['i', 5n]);
     assert.deepEqual(fireAll(running), [5, ...[1, 2, 4, 8, 16, 32, 64, 128, 256].map((seconds) => seconds * 1000)]);

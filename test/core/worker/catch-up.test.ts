@@ -8,7 +8,9 @@ import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN, sameId } from '../../../src/core/types.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
-const [A, B, C] = ['scribe:a', 'scribe:b', 'scribe:c'] as const;
+const A = 'scribe:a';
+const B = 'scribe:b';
+const C = 'scribe:c';
 
 interface Asked {
   readonly to: PeerKey;

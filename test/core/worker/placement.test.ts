@@ -5,7 +5,10 @@ import { LeaderZone, type Successor } from '../../../src/core/worker/leader-zone
 import { type Observation, Replacement } from '../../../src/core/worker/replacement.ts';
 
 const scribe = (name: string) => ({ scribeId: name, storageUuid: name, address: `${name}:1` });
-const [a, b, c, spare] = [scribe('a'), scribe('b'), scribe('c'), scribe('spare')];
+const a = scribe('a');
+const b = scribe('b');
+const c = scribe('c');
+const spare = scribe('spare');
 const C_IS_DEAD: Observation = {
   term: 2,
   configuration: { scribes: [a, b, c] },

@@ -5,7 +5,8 @@ import type { WorkerEffects } from '../../../src/core/effects.ts';
 import { type PeerKey, workerKey } from '../../../src/core/messages.ts';
 import { at, Bench, batch, fetchOf, sent } from './bench.ts';
 
-const [A, B] = ['scribe:a', 'scribe:b'] as const;
+const A = 'scribe:a' as const;
+const B = 'scribe:b' as const;
 const HEARTBEAT_MILLIS = 50;
 
 /** A leader that feeds one learner; entry 1, its no-op, is committed. */

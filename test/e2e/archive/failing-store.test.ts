@@ -141,7 +141,8 @@ async function failingBucket(kind: S3Kind): Promise<FailingStore> {
 
 /** The URL is a link. While it leads to no directory, every call fails, also one that is half done. It cannot be slow. */
 function failingFolder(directory: string): FailingStore {
-  const [url, real] = [join(directory, 'archive'), join(directory, 'real')];
+  const url = join(directory, 'archive');
+  const real = join(directory, 'real');
   const link = (isThere: boolean): void => {
     symlinkSync(isThere ? real : '/dev/null', `${url}.new`);
     renameSync(`${url}.new`, url);

@@ -36,7 +36,8 @@ export default function documents(): BuiltInStateMachine {
     snapshot: () => [packs, ...stored].map(encode),
     restore(pieces) {
       const [first, ...rest] = Array.from(pieces, decode);
-      [packs, stored] = [first, new Map(rest)];
+      packs = first;
+      stored = new Map(rest);
     },
   };
 }

@@ -241,7 +241,8 @@ function hasAllPackagesOf(other: string): boolean {
  */
 function buildPrevious(reference: string, scratch: string): string {
   if (existsSync(reference)) return resolve(reference);
-  const [root, sources] = [join(scratch, 'previous'), join(scratch, 'previous.tar')];
+  const root = join(scratch, 'previous');
+  const sources = join(scratch, 'previous.tar');
   mkdirSync(root);
   if (reference === 'held-back') {
     for (const name of ['dist/src', 'package.json']) cpSync(join(ROOT, name), join(root, name), { recursive: true });

@@ -193,7 +193,8 @@ test('a stop ends live reads in good order, and answers an append in flight', { 
   const bases = await Promise.all(Object.values(SERVERS).map((mount) => listen(context, mount(open))));
   const read = (live: string) =>
     Promise.all(bases.map((base) => fetch(`${base}/v1/stream/news?offset=now&live=${live}`)));
-  const [events, polls] = [await read('sse'), read('long-poll')];
+  const events = await read('sse');
+  const polls = read('long-poll');
   await untilCalls('the readers', ({ waitingReaders }) => waitingReaders === 6);
   const append = send('POST', 'notes', 'last');
   await new Promise(setImmediate);

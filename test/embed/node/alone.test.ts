@@ -27,7 +27,8 @@ test('one node', async (context) => {
       code: 'INVALID_INPUT',
       issues: [{ message: 'no number', path: [] }],
     });
-    const [wrong, beside] = [node.read(Buffer.of(255)), node.queries.count()];
+    const wrong = node.read(Buffer.of(255));
+    const beside = node.queries.count();
     await assert.rejects(wrong, { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
     assert.equal(await beside, 1);
     await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
@@ -35,7 +36,8 @@ test('one node', async (context) => {
   });
 
   await context.test('carries bodies', async () => {
-    const [log, bytes] = [node.logs.log('large'), randomBytes(2 ** 21)];
+    const log = node.logs.log('large');
+    const bytes = randomBytes(2 ** 21);
     await log.append(bytes);
     for await (const record of log.follow()) return assert.ok(bytes.equals(record.bytes));
   });
@@ -61,7 +63,8 @@ test('one node', async (context) => {
   });
 
   await context.test('calls a task again that has thrown, and tells of the alarm', async () => {
-    const [alarms, ending] = [on(node, 'alarm'), new AbortController()];
+    const alarms = on(node, 'alarm');
+    const ending = new AbortController();
     let runs = 0;
     await node.whileLeader(() => (++runs < 3 ? assert.fail('no mail') : ending.abort()), { signal: ending.signal });
     const code = 'failing-leader-task';
@@ -75,7 +78,8 @@ test('one node', async (context) => {
 
   await context.test('ends all loops at a stop, and serves their handlers until they are done', async () => {
     await node.commands.order(7);
-    const [allBegun, stopping] = [deferred(), deferred()];
+    const allBegun = deferred();
+    const stopping = deferred();
     let begun = 0;
     const handle = async (): Promise<void> => {
       if (++begun === 6) allBegun.resolve();

@@ -35,7 +35,8 @@ function itemsIn(frame: unknown): Item[] {
 
 test('the calls of a tick share a frame; an abort withdraws a call, or follows it', async (context) => {
   const { caller, sent } = open(context);
-  const [early, late] = [new AbortController(), new AbortController()];
+  const early = new AbortController();
+  const late = new AbortController();
   const ends = [
     assert.rejects(caller.proposer.proposeBatch([Buffer.of(1)], { signal: early.signal }), { outcome: 'not-executed' }),
     assert.rejects(caller.proposer.proposeBatch([Buffer.of(255)], { signal: late.signal }), { code: 'ABORTED' }),
@@ -91,7 +92,8 @@ test('stuck writes hold up no query, waiting queries no write, and neither a pro
 test('a large frame is used again, once its last write has ended, and no query loses its bytes by that', async (context) => {
   const { caller, sent } = open(context);
   const { port1, port2 } = new MessageChannel();
-  const [slow, held] = [deferred(), [] as Buffer[]];
+  const slow = deferred();
+  const held: Buffer[] = [];
   const worker = {
     async proposeFor({ section }: EncodedCommands) {
       if (held.push(section) === 1) await slow.promise;

@@ -7,7 +7,8 @@ import { Readiness } from '../../../src/node/worker/health/readiness.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 test('a worker gives the others time to start before it warns of them', () => {
-  const [clock, warnings] = [new ManualClock(), [] as string[]];
+  const clock = new ManualClock();
+  const warnings: string[] = [];
   const scribes = [{ scribeId: 'a', storageUuid: '1', address: 'a:1', isReached: false }];
   const standing = { ...unavailableView(new ScriptoriumError('NO_QUORUM', 'no quorum')), scribes, applied: 0 };
   new Readiness(() => standing, { ...silentLogger, warn: (_, message) => warnings.push(message) }, clock).start();

@@ -87,7 +87,8 @@ test('calls wait for the cluster to form, and say at their deadline who is missi
   await assert.rejects(node.commands.tick(undefined, { deadlineMillis: 50 }), refusal);
   await assert.rejects(node.propose(Buffer.of(1), { deadlineMillis: 50 }), refusal);
   await assert.rejects(node.ready({ deadlineMillis: 50 }), refusal);
-  const [early, members] = [node.commands.tick(undefined, LONG_DEADLINE), once(node, 'members')];
+  const early = node.commands.tick(undefined, LONG_DEADLINE);
+  const members = once(node, 'members');
   for (const address of peers.slice(1)) await startAt(address);
   assert.equal(await early, 1);
   await members;
@@ -155,7 +156,8 @@ test('a stop ends the task of the leader, and then transfers leadership', async 
 
 test('when the thread of the leader dies, its application hears of it, and the calls of the others take effect once', async () => {
   const { leader, follower } = await roles();
-  const [task, failed] = [tasks.at(-1)!, once(leader, 'error')];
+  const task = tasks.at(-1)!;
+  const failed = once(leader, 'error');
   await tickThrough(follower, async () => {
     await running.get(leader)?.terminate();
     await using _ = fillThreadPool();

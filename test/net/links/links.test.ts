@@ -158,7 +158,8 @@ for (const choice of ['uws', 'ws'] as const) {
 
     it('P14: two workers under one id say so when they are linked, and so does a scribe that is linked to both', async () => {
       const scribe = node('scribe', 'aa');
-      const [first, second] = [node('worker', 'b1', { id: 'w' }), node('worker', 'b2', { id: 'w' })];
+      const first = node('worker', 'b1', { id: 'w' });
+      const second = node('worker', 'b2', { id: 'w' });
       const [at, firstAt] = await Promise.all([scribe.listen(), first.listen(), second.listen()]);
       first.want(at);
       second.want(at, firstAt);

@@ -59,7 +59,8 @@ test('N10: an intermediate authority is refused without its root, and used with 
 }, async (context) => {
   const folder = temporaryDirectory();
   const make = async (name: string, ...signer: readonly string[]) => {
-    const [certificate, key] = [join(folder, name), join(folder, `${name}.key`)];
+    const certificate = join(folder, name);
+    const key = join(folder, `${name}.key`);
     const kind = ['-x509', '-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
     await runCommand('openssl', 'req', ...kind, '-subj', `/CN=${name}`, '-out', certificate, '-keyout', key, ...signer);
     return { certificate: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
@@ -78,7 +79,8 @@ test('N10: an intermediate authority is refused without its root, and used with 
     context.after(() => made.links.close());
     return made;
   };
-  const [scribe, worker] = [await node('scribe', 'a0'), await node('worker', 'b0')];
+  const scribe = await node('scribe', 'a0');
+  const worker = await node('worker', 'b0');
   worker.want(await scribe.listen());
   await worker.untilCount('up', 1);
 });
@@ -104,7 +106,8 @@ for (const [what, authorityDays, days] of [
       context.after(() => made.links.close());
       return made;
     };
-    const [scribe, worker] = [await node('scribe', 'a0'), await node('worker', 'b0')];
+    const scribe = await node('scribe', 'a0');
+    const worker = await node('worker', 'b0');
     worker.want(await scribe.listen());
     await Promise.all([scribe.untilCount('up', 1), worker.untilCount('up', 1)]);
     context.mock.method(systemClock, 'wallMillis', () => Date.now() + days * DAY_MILLIS);

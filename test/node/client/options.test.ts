@@ -9,7 +9,9 @@ import { freePorts } from '../../../src/net/free-ports.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 
-const [host, nobody, bytes] = ['127.0.0.1', ['127.0.0.1:1'], Buffer.from('bytes')];
+const host = '127.0.0.1';
+const nobody = ['127.0.0.1:1'];
+const bytes = Buffer.from('bytes');
 const [port, otherPort] = (await freePorts(2)) as [number, number];
 const where = { clusterId: 'c'.repeat(32), scribes: nobody };
 const workerOptions = { workerId: 'w1', host, port, machine: NAMED_LOGS };

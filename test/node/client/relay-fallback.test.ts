@@ -34,7 +34,8 @@ test('a follower serves a client that cannot reach the leader: once, and within 
   const rig = await createRig(context);
   const { clusterId } = rig.file;
   // Clients do not know the leader's authority, so no connection of theirs to it comes about.
-  const [known, unknown] = [await createAuthority(clusterId, 30), await createAuthority(clusterId, 30)];
+  const known = await createAuthority(clusterId, 30);
+  const unknown = await createAuthority(clusterId, 30);
   const serverTls = (role: CertifiedRole, id: string) =>
     certified(id === 'leader' ? unknown : known, { clusterId, role, id }, [known, unknown]);
   await rig.format();

@@ -29,7 +29,8 @@ const shop = (price: number) => ({
 test('the hash covers what is imported, but not where it lies, and threads need no file', async () => {
   const open = (directory: string) => CodeLibrary.open({ module: pathToFileURL(join(directory, 'index.ts')) });
   const { 'node_modules/prices/index.js': _, ...withoutPackages } = shop(10);
-  const [here, linked] = [writeTree(shop(10)), writeTree(withoutPackages)];
+  const here = writeTree(shop(10));
+  const linked = writeTree(withoutPackages);
   symlinkSync(join(here, 'node_modules'), join(linked, 'node_modules'));
   const library = await open(here);
   assert.deepEqual((await open(linked)).own, library.own);

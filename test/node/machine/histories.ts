@@ -53,7 +53,9 @@ function storeCommand(random: Random): Uint8Array {
 
 /** Step 1 makes a group, which gets the id 1. Each fifth step then takes a record, whose token is the step's index. */
 function groupCommand(random: Random, index: number): Uint8Array {
-  const [log, id, record] = ['jobs', 1, Buffer.from('job')];
+  const log = 'jobs';
+  const id = 1;
+  const record = Buffer.from('job');
   const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
   if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
   const kind = random.pick([
@@ -151,7 +153,8 @@ export function step(machine: StateMachine, command: Uint8Array, index: number):
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   for (const { path, create, command } of MACHINES.filter((one) => !existsSync(one.path))) {
-    const [machine, random] = [create(), new Random(1)];
+    const machine = create();
+    const random = new Random(1);
     const steps = (first: number): string[] =>
       Array.from({ length: STEPS }, (_, count) => step(machine, command(random, first + count), first + count));
     const before = steps(1);

@@ -33,7 +33,8 @@ async function* each(blocks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, 
 const failed = (message: RegExp) => ({ code: 'STATE_MACHINE_FAILED', message });
 
 test('a restored state machine goes on where the other one was', async () => {
-  const [one, other] = [await start(), await start()];
+  const one = await start();
+  const other = await start();
   assert.equal(one.canSnapshot, true);
   await apply(one, 'a', `fill 3 ${2 * BLOCK_BYTES + 5}`, 'fill 1000 300', 'b');
   const blocks: Uint8Array[] = [];
@@ -56,7 +57,9 @@ test('a restored state machine goes on where the other one was', async () => {
 test('an entry that is applied while a snapshot is taken ends the snapshot, and so does another snapshot', async () => {
   const host = await start();
   await apply(host, 'fill 5 300000');
-  const [first, second, third] = [host.snapshot(), host.snapshot(), host.snapshot()];
+  const first = host.snapshot();
+  const second = host.snapshot();
+  const third = host.snapshot();
   const isEnded = async (blocks: AsyncGenerator<Uint8Array, void>): Promise<void> => {
     await blocks.next(); // was made before
     await assert.rejects(blocks.next(), failed(/a later call/));
@@ -80,7 +83,8 @@ test('a snapshot that is given up is closed before the next command or snapshot'
 });
 
 test('a state machine that throws in `snapshot` goes on with its state; one that throws in `restore` ends', async () => {
-  const [one, other] = [await start(), await start()];
+  const one = await start();
+  const other = await start();
   await apply(one, 'throw in snapshot');
   await assert.rejects(snapshotOf(one), failed(/gave no snapshot: no snapshot today/));
   await apply(one, 'a');
@@ -107,7 +111,8 @@ test('blocks that cannot be read end the thread, and their error comes back; tha
 });
 
 test('damaged, missing and surplus blocks are refused', async () => {
-  const [one, other] = [await start(), await start()];
+  const one = await start();
+  const other = await start();
   await apply(one, 'fill 5 300000');
   const blocks = await snapshotOf(one);
   const damaged = blocks.map((block) => new Uint8Array(block));
@@ -118,7 +123,8 @@ test('damaged, missing and surplus blocks are refused', async () => {
 });
 
 test('M05 the death of the thread ends both calls, and a source is not read any further', async () => {
-  const [one, other] = [await start(), await start()];
+  const one = await start();
+  const other = await start();
   await apply(one, 'fill 2 300000', 'exit in snapshot');
   await assert.rejects(snapshotOf(one), failed(/exited with code 7/));
   const third = await start();

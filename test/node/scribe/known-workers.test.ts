@@ -8,7 +8,8 @@ import { KnownWorkers } from '../../../src/node/scribe/known-workers.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 test('addresses of workers that cannot be written are an alarm until they are', async () => {
-  const [directory, alarms] = [join(temporaryDirectory(), 'absent'), new Alarms(silentLogger)];
+  const directory = join(temporaryDirectory(), 'absent');
+  const alarms = new Alarms(silentLogger);
   const known = new KnownWorkers(directory, alarms);
   await known.note(['w1:7120']);
   assert.match(alarms.list()[0]?.detail ?? '', /ENOENT/);

@@ -5,7 +5,8 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { type KeeperOptions, PackKeeper } from '../../../src/node/scribe/blobs/pack-keeper.ts';
 
 test('a scribe evicts only packs that its catalog calls live, since an export would not miss the others', async () => {
-  const [ids, removed] = [[1, 2, 3, 4], [] as number[]];
+  const ids = [1, 2, 3, 4];
+  const removed: number[] = [];
   const keeper = new PackKeeper({
     files: {
       ids,

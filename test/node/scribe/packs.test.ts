@@ -564,7 +564,8 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
 
   test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {
     const { on, startWorker, flip, pathOf, assemble } = await startScribes(context, 1);
-    const [store, client] = [on([0]), await startWorker()];
+    const store = on([0]);
+    const client = await startWorker();
     const { index } = await client.propose(SMALL, { deadlineMillis: 60_000 });
     await client.propose(LARGE.subarray(0, SMALL.length), { deadlineMillis: 60_000 });
     await store.write(1, [SMALL]);

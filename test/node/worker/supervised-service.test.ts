@@ -208,7 +208,8 @@ test('no service keeps its worker from stopping', async () => {
 test('commands that are held go on in their order, or are refused as not executed', () => {
   const clock = new ManualClock();
   const events: string[] = [];
-  let [admitted, allowed] = [0, 0];
+  let admitted = 0;
+  let allowed = 0;
   const admission = new Admission({
     clock,
     outcomes: new Outcomes(),

@@ -48,7 +48,8 @@ describe('the scheduler of snapshots', () => {
   /** A leader without a snapshot. One that it orders is never finished. */
   function lead(context: TestContext) {
     context.mock.timers.enable({ apis: ['setTimeout'] });
-    const [limit, order] = [context.mock.fn(), context.mock.fn(() => new Promise(() => {}))];
+    const limit = context.mock.fn();
+    const order = context.mock.fn(() => new Promise(() => {}));
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
     const around = { peers: { scribes: async () => [] }, members: {}, alarms: new Alarms(silentLogger) };

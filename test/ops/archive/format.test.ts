@@ -68,7 +68,8 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     const made = temporaryArchive(key);
     await putSamples(made.archive);
     const written = made.names().map((name, position) => {
-      const [envelope, bytes] = [new Envelope(`${CLUSTER}/${name}`, key), readFileSync(made.pathOf(name))];
+      const envelope = new Envelope(`${CLUSTER}/${name}`, key);
+      const bytes = readFileSync(made.pathOf(name));
       if (key === null) return { name, bytes };
       const nonce = golden[position]!.bytes.toString('hex', HEAD_BYTES, HEAD_BYTES + 8);
       assert.notEqual(bytes.toString('hex', HEAD_BYTES, HEAD_BYTES + 8), nonce);

@@ -11,7 +11,8 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 /** In the reverse of the order of writing, so whatever a listed object needs is listed too, while a writer goes on. */
 export async function listingOf(archive: Archive) {
   const lister = archive.lister();
-  const [snapshots, incompleteSnapshots] = [[] as SnapshotName[], [] as SnapshotName[]];
+  const snapshots: SnapshotName[] = [];
+  const incompleteSnapshots: SnapshotName[] = [];
   for await (const name of lister.snapshots())
     ((await lister.hasAllParts(name)) ? snapshots : incompleteSnapshots).push(name);
   return {

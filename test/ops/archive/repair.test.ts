@@ -11,8 +11,11 @@ import { NO_CATALOG } from '../../../src/wire/pack.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 test('a lost pack is not written again from a copy that may be short', async (context) => {
-  const [clusterId, bytes, { signal }] = ['ab'.repeat(16), Buffer.alloc(BLOB_BLOCK_BYTES, 'pack'), context];
-  const [addresses, holders] = [['a:1', 'b:1', 'c:1'], ['c:1']];
+  const clusterId = 'ab'.repeat(16);
+  const bytes = Buffer.alloc(BLOB_BLOCK_BYTES, 'pack');
+  const { signal } = context;
+  const addresses = ['a:1', 'b:1', 'c:1'];
+  const holders = ['c:1'];
   context.mock.method(Peer.prototype, 'call', async function (this: Peer, { kind }: { kind: string }) {
     if (kind !== 'listPacks') return { kind: 'blobPiece', piece: [...encodePieces([bytes])][0] };
     const packs = holders.includes(this.address) ? [{ id: 7, size: bytes.length, lastIndex: 7, isWhole: true }] : [];

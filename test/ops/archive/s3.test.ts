@@ -111,10 +111,8 @@ async function checkRefusals(): Promise<void> {
 async function checkFaults(context: TestContext, endpoint: string): Promise<void> {
   using proxy = await S3Proxy.start(endpoint);
   useEndpoint(proxy.endpoint);
-  const [store, hasty] = [
-    openStore(`s3://${BUCKET}/faults`),
-    openStore(`s3://${BUCKET}/faults`, { timeoutMillis: 100 }),
-  ];
+  const store = openStore(`s3://${BUCKET}/faults`);
+  const hasty = openStore(`s3://${BUCKET}/faults`, { timeoutMillis: 100 });
   const bytes = randomBytes(10_000);
   await store.put('a/b', [bytes]);
   const failed = { code: 'STORE_FAILED' };

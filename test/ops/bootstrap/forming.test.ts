@@ -167,7 +167,8 @@ test('a worker that leads before all scribes are formatted lets a cluster be for
 
 test('a blank scribe replaces its former self, after calling off a replacement that cannot end', () => {
   const member = (scribeId: string, storageUuid: string) => ({ scribeId, storageUuid, address: `${scribeId}:1` });
-  const [own, other] = [member('a', '3'), member('b', '4')];
+  const own = member('a', '3');
+  const other = member('b', '4');
   const scribes = [member('a', '1'), other];
   assert.equal(changeFor(own, true, { scribes })?.kind, 'replace');
   assert.equal(changeFor(own, true, { scribes, target: { scribes: [member('a', '2'), other] } })?.kind, 'remove');

@@ -43,7 +43,8 @@ const BILLS = {
 };
 
 test('a failed timer, a stopped group and a lost token file show until they are mended', async (context) => {
-  const [rig, home] = [await startRig(context), writeTree(BILLS)];
+  const rig = await startRig(context);
+  const home = writeTree(BILLS);
   const machine = { module: pathToFileURL(join(home, 'bills.mjs')) };
   const first = await rig.startWorker('w', { machine });
   await first.propose(bytesOf(TYPED_COMMAND.calls, 'begin'), LONG);
@@ -53,7 +54,8 @@ test('a failed timer, a stopped group and a lost token file show until they are 
 
   const worker = await rig.startWorker('w', { machine });
   const tokens = join(home, 'tokens.json');
-  const [http, admin] = [await serveStreams(worker, { ...LOCAL, tokens }), await serveAdmin(worker, LOCAL)];
+  const http = await serveStreams(worker, { ...LOCAL, tokens });
+  const admin = await serveAdmin(worker, LOCAL);
   context.after(() => Promise.all([http.close(), admin.close()]));
   renameSync(tokens, `${tokens}.away`);
   const logs = new NamedLogs(worker, LONG);
@@ -116,7 +118,8 @@ test('an engine that dies at every start can be asked why, and serves again once
 });
 
 test('a withdrawn certificate is named as the reason, by its holder and by the judge', async (context) => {
-  const [rig, authority] = [await createRig(context, { scribes: 1 }), await newAuthority()];
+  const rig = await createRig(context, { scribes: 1 });
+  const authority = await newAuthority();
   const { clusterId, scribes } = rig.file;
   const ofScribe = await certified(authority, { clusterId, role: 'scribe', id: scribes[0]!.scribeId });
   const ofWorker = await certified(authority, { clusterId, role: 'worker', id: 'w' });

@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import { indexLeap, MIN_LEAP } from '../../../src/ops/operator/offline/index-leap.ts';
 
 const WRITTEN = Date.UTC(2030, 0);
-const [BEHIND, FAR_AHEAD] = [Date.UTC(2029, 0), Date.UTC(2035, 0)];
+const BEHIND = Date.UTC(2029, 0);
+const FAR_AHEAD = Date.UTC(2035, 0);
 
 test('two restores leap differently, also by a clock that is behind the log or years ahead', () => {
   for (const now of [BEHIND, WRITTEN, FAR_AHEAD]) assert.notEqual(indexLeap(WRITTEN, now), indexLeap(WRITTEN, now + 1));

@@ -623,7 +623,8 @@ describe('the judge', () => {
       w1: { alarms: [...archiving({ lagMillis }).w1!.alarms!, ...raised(FAILING_ARCHIVE, 'archiving fails').alarms] },
     });
     assert.deepEqual(lasting(failing(9000), failing(11_000)), ['failing-archive']);
-    const [low, full] = [{ b: { freeBytes: 1 } }, { b: { noSpace: true, shortage: 'NO_SPACE' } }] as const;
+    const low = { b: { freeBytes: 1 } };
+    const full = { b: { noSpace: true, shortage: 'NO_SPACE' } } as const;
     assert.deepEqual([lasting(low, full), lasting(low, full, full)], ['polls again', ['full-disk']]);
     assert.deepEqual([lasting(low, {}, low), lasting(low, full, low, full)], [['little-space'], ['full-disk']]);
     assert.deepEqual(

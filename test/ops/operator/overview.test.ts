@@ -119,7 +119,8 @@ describe('the overview', () => {
       return overviewOf(cluster(leader, SOUND)).events.flatMap(({ kind, label }) => (kind === 'outage' ? label : []));
     };
     const leads = event('leader', 60_000, { who: 'w2', term: 7, detail: 'elected' });
-    const [a, b] = [event('lost', 9000, { who: 'a' }), event('lost', 5000, { who: 'b' })];
+    const a = event('lost', 9000, { who: 'a' });
+    const b = event('lost', 5000, { who: 'b' });
     const back = event('linked', 3000, { who: 'a' });
     assert.deepEqual(outages([leads, a, b, back]), ['no quorum for 2.0 s']);
     assert.deepEqual(outages([leads, a, back], [900_000]), [], 'a minority was lost');

@@ -18,7 +18,8 @@ describe('workers whose time-outs are all the same', () => {
       const times = Array.from({ length: CONTESTS }, (_, trial) =>
         contest(trial + 1, workers, TIMEOUT_MILLIS, realCores),
       ).sort((left, right) => left - right);
-      const [median, percentile99] = [quantile(times, 0.5), quantile(times, 0.99)];
+      const median = quantile(times, 0.5);
+      const percentile99 = quantile(times, 0.99);
       context.diagnostic(`median ${Math.round(median)} ms, 99 of 100 ${Math.round(percentile99)} ms`);
       assert.ok(percentile99 <= 5 * TIMEOUT_MILLIS, `${percentile99}`);
     });

@@ -74,6 +74,7 @@ function medianOf(cores: Cores): number {
 
 test(`P15: over links with latency a worker far behind arrives about ${MAX_CATCH_UP_READS} times sooner than by one read at a time`, async () => {
   const cores = await loadPatched([ONE_AT_A_TIME]);
-  const [striped, single] = [medianOf(realCores), medianOf(cores)];
+  const striped = medianOf(realCores);
+  const single = medianOf(cores);
   assert.ok(single > 0.7 * MAX_CATCH_UP_READS * striped, `${single} ms by one at a time, ${striped} ms in stripes`);
 });

@@ -281,7 +281,8 @@ async function demandPacks(archive: Archive): Promise<number> {
   const { snapshots, packs: stored } = await listingOf(archive);
   const machine = createNamedLogs();
   const runner = new Runner(machine, new CrashLocation());
-  let [run, before] = [0, [] as readonly number[]];
+  let run = 0;
+  let before: readonly number[] = [];
   for await (const [batch, named] of batchesAfter(archive, 0)) {
     const { section, ...place } = machineBatch(batch, false);
     const batches = [{ ...place, sectionBytes: section?.length ?? null }];

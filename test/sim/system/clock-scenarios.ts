@@ -34,7 +34,9 @@ async function startTimed(world: World, scribes: number) {
   };
   const demandRightTime = async (invariant: string): Promise<void> => {
     await world.sleep(NOTICE_MILLIS);
-    const [before, stamped, after] = [world.wallMillis, await stamp(), world.wallMillis];
+    const before = world.wallMillis;
+    const stamped = await stamp();
+    const after = world.wallMillis;
     demand(before - 100 <= stamped && stamped <= after + 100, invariant, () => `it is off by ${stamped - after} ms`);
   };
   const demandAlarm = async (isDue: boolean): Promise<void> => {

@@ -164,7 +164,8 @@ const passes = (call: Promise<unknown>, ...codes: string[]): Promise<boolean> =>
 
 /** What a step has given out holds if and only if the step is part of this history; some of it only while it is the last. */
 async function judgeStep({ logs, http, send }: User, history: readonly Step[], step: Step): Promise<void> {
-  const [isKept, isLast] = [history.includes(step), history.at(-1) === step];
+  const isKept = history.includes(step);
+  const isLast = history.at(-1) === step;
   const expect = (what: string, holds: boolean, isTaken: boolean): void =>
     demand(isTaken === holds, holds ? 'position-refused' : 'another-history', () => `${what} of entry ${step.index}`);
   for (const { record, offset, tag } of step.ends) {
@@ -230,7 +231,8 @@ export async function epochs(world: World): Promise<void> {
   await goOnFrom(random.pick(steps.slice(4)));
   await goOnFrom(chosen, untouched);
 
-  const [survivor, kept] = [random.pick(cluster.scribes), history];
+  const survivor = random.pick(cluster.scribes);
+  const kept = history;
   const hasAll = () => survivor.node?.status().commitIndex === leaderOf(cluster)?.commitIndex;
   demand(await world.until(30_000, hasAll), PROGRESS, () => `${survivor.name} lags`);
   cluster.kill(survivor);

@@ -107,7 +107,8 @@ export async function copiedCluster(world: World): Promise<void> {
   killAll(cluster);
   await trial(beside, 'other-history');
 
-  const [harmless, { puts }] = [copyOf(scene, 'harmless'), world.bucket];
+  const harmless = copyOf(scene, 'harmless');
+  const { puts } = world.bucket;
   harmless.addWorker();
   harmless.workerOptions = { archive: { ...ARCHIVE, readOnly: true } };
   await trial(harmless, 'read-only-archive', 100);
@@ -130,7 +131,8 @@ export async function rivalWriters(world: World): Promise<void> {
   let isBarred = false;
   refuse(world, (process) => isBarred && !process.startsWith('rival/'));
   const [scene, witness] = await quiet(world);
-  const [{ cluster }, archive] = [scene, archiveOf(scene)];
+  const { cluster } = scene;
+  const archive = archiveOf(scene);
   const last = (await archive.getSegment((await archive.lister().stretchAt()).segments.at(-1)!)).batches.at(-1)!;
   const other = encodeNoopBatch({ ...last, firstIndex: lastIndex(last), timestampMillis: last.timestampMillis + 1 });
   const name = await archive.putSegment({ batches: [other], packs: [] });

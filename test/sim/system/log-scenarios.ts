@@ -158,7 +158,8 @@ export async function keptSegments(world: World): Promise<void> {
   };
   await cluster.format();
   cluster.startAll();
-  const [scene, witness] = [{ world, random, cluster }, new LogWitness(cluster)];
+  const scene = { world, random, cluster };
+  const witness = new LogWitness(cluster);
   const [absent, unlucky] = cluster.scribes as [Scribe, Scribe];
   const recordAt = (index: number): Buffer => Buffer.alloc(KEPT.recordBytes, `#${index};`);
   const logs = await witness.connect('writer');

@@ -80,7 +80,8 @@ export class LogWitness {
 
   /** Starts the writers and readers, who go on until `rest`. */
   async write(): Promise<void> {
-    const [writing, reading] = [await this.connect('writer'), await this.connect('reader')];
+    const writing = await this.connect('writer');
+    const reading = await this.connect('reader');
     for (const [position, habit] of HABITS.entries()) {
       const writer = this.#keepWriting(writing, reading, `${habit}${position}`, habit);
       this.#writers.push(writer);

@@ -26,7 +26,8 @@ async function begin(world: World): Promise<Site> {
     cluster.workerOptions = { archive: TIERED, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   });
   const connect = async () => (await new LogWitness(scene.cluster).connect('client')).log('orders');
-  let [log, count] = [await connect(), 0];
+  let log = await connect();
+  let count = 0;
   async function write(records: number): Promise<void> {
     for (const goal = count + records, end = world.schedule.now + 120_000; count < goal; await world.sleep(20)) {
       const error = await log.append(recordOf(count + 1), { at: count + 1 }).then(

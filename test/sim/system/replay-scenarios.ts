@@ -122,7 +122,8 @@ export async function divergedReplay(world: World): Promise<void> {
 export async function uncheckedTail(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
   const { cluster, witness } = stage;
-  const [old, upgraded] = [cluster.workers[0]!, cluster.addWorker()];
+  const old = cluster.workers[0]!;
+  const upgraded = cluster.addWorker();
   const client = await cluster.connect('last');
   await witness.rest();
   await world.sleep(3000);

@@ -253,7 +253,8 @@ export async function mendedPacks(world: World): Promise<void> {
   await stage.write();
   bucket.stored = () => {};
 
-  const [before, disk] = [`${held()}`, cluster.diskOf(cluster.scribes[0]!)];
+  const before = `${held()}`;
+  const disk = cluster.diskOf(cluster.scribes[0]!);
   disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
   const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
   for (const key of keysIn('packs')) if (ids.includes(Number(key.slice(-16)))) bucket.harm(key, random.pick(HARMS));

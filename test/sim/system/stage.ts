@@ -158,7 +158,8 @@ export function rotObjects({ world, random, cluster }: Stage): void {
 
 /** Makes a scribe slow, stalled, full or silent. Returns a function that cures it. */
 export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () => void {
-  const [disk, process] = [cluster.diskOf(scribe), scribe.process as Process];
+  const disk = cluster.diskOf(scribe);
+  const process = scribe.process as Process;
   const { capacityBytes } = disk;
   const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
   world.note(`fault: ${scribe.name} is ${fault}`);

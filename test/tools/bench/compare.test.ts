@@ -20,11 +20,9 @@ const contender = async (name: string, millis: readonly number[], callsPerSecond
   run: await madeUpRun({ outstanding: 64, callsPerSecond, millis }),
 });
 
-const [steady, slower, fewer] = [
-  await contender('steady', around(10)),
-  await contender('slower', around(12)),
-  await contender('fewer', around(10), 50),
-];
+const steady = await contender('steady', around(10));
+const slower = await contender('slower', around(12));
+const fewer = await contender('fewer', around(10), 50);
 const noisy = await contender('noisy', [...around(4, 11), ...around(13, 13)]);
 
 /** Of throughput, p50 and p99. */

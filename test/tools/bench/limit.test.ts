@@ -92,7 +92,8 @@ test('if only a few calls miss the p99, a busy thread is blamed only near its pe
 });
 
 test('in a node, the leader is not blamed for the thread of its scribe, nor a scribe for that of its follower', () => {
-  const [writing, applying] = [thread('fast path', 0.95), thread('state machine', 0.95)];
+  const writing = thread('fast path', 0.95);
+  const applying = thread('state machine', 0.95);
   assert.equal(judge({ w1: writing, a: writing }).kind, 'unknown');
   assert.equal(judge({ b: applying, c: applying }).kind, 'unknown');
 });

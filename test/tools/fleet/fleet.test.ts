@@ -37,7 +37,8 @@ test('any text stays one word, and gets into a file as it is', async () => {
 });
 
 test("a folder is the fleet's only with the marker of this very host", async () => {
-  const [host, other] = [fleet.hosts[0]!, fleet.hosts[1]!];
+  const host = fleet.hosts[0]!;
+  const other = fleet.hosts[1]!;
   const state = async (): Promise<string> => (await printedBy(folderState(fleet, host))).trim();
   assert.equal(await state(), 'none');
   mkdirSync(host.root, { recursive: true });

@@ -28,10 +28,8 @@ test('the longest time without a write is an outage once, and reads do not end i
 test('each gap is kept from write to write, also one that never ends', () => {
   const timeline = new Timeline();
   const startMillis = performance.now() - 1000 * timeline.seconds;
-  const [done, lost] = [
-    { kind: 'answered', result: null },
-    { kind: 'unknown', why: 'CONNECTION_LOST' },
-  ] as const;
+  const done = { kind: 'answered', result: null } as const;
+  const lost = { kind: 'unknown', why: 'CONNECTION_LOST' } as const;
   for (const millis of [0, 1000, 3000, 3010, 5000, 6000, 9000])
     timeline.observe({
       isWrite: true,

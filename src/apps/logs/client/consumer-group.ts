@@ -228,7 +228,8 @@ export class ConsumerGroup<Value = Uint8Array> {
    * @throws GROUP_GONE if there is no such group; NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *deadLetters(): AsyncGenerator<DeadLetter & { readonly value: Value }, void> {
-    const [decode, { letters }] = [this.#decode, await this.#letters()];
+    const decode = this.#decode;
+    const { letters } = await this.#letters();
     for await (const page of readLetters(this.#access.read, { log: this.#log, group: this.name }, letters))
       for (const { letter } of page)
         yield {
@@ -247,9 +248,12 @@ export class ConsumerGroup<Value = Uint8Array> {
    * CLOSED.
    */
   async retryDeadLetters(): Promise<Retried> {
-    const [log, { sender, read }, { id, letters }] = [this.#log, this.#access, await this.#letters()];
+    const log = this.#log;
+    const { sender, read } = this.#access;
+    const { id, letters } = await this.#letters();
     const operation = { kind: GROUP_OPERATION.sendBack, log, id, logId: letters.logId };
-    let [count, after] = [0, 0];
+    let count = 0;
+    let after = 0;
     try {
       for await (const page of readLetters(read, { log, group: this.name }, letters)) {
         const asked = page.map(({ at, letter: { index } }, position) =>
@@ -366,7 +370,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   async #reserve(id: number, offer: Offer, max: number): Promise<Taken<Value>[]> {
-    const [log, { sender, read }] = [this.#log, this.#access];
+    const log = this.#log;
+    const { sender, read } = this.#access;
     const token = await sender.ask({ kind: GROUP_OPERATION.receive, log, id, max });
     if (token === 0) return [];
     const send: SendSettlement = (what) => sender.ask({ log, id, ...what });
@@ -400,7 +405,8 @@ export class ConsumerGroup<Value = Uint8Array> {
 
   /** The bytes may be on the scribes, so the operation brings them. Resolves with the number of records that moved. */
   async #moveDeadLetters(id: number, offer: Offer): Promise<number> {
-    const [log, { sender, read }] = [this.#log, this.#access];
+    const log = this.#log;
+    const { sender, read } = this.#access;
     const moves = (await readLocated(read, log, offer, offer.exhausted)).map(async ({ index, bytes }) => {
       const move = { kind: GROUP_OPERATION.deadLetter, log, id, index };
       if (fitsDeadLetter(log, bytes)) return await sender.ask({ ...move, record: bytes });

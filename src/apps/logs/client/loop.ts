@@ -14,7 +14,8 @@ export function beginLoop(service: LogService, signal?: AbortSignal): Loop {
   const own = new AbortController();
   const abort = (): void => own.abort();
   if (signal?.aborted === true) abort();
-  const [cancel, release] = [onAbort(signal, abort), service.onStop?.(abort)];
+  const cancel = onAbort(signal, abort);
+  const release = service.onStop?.(abort);
   return {
     signal: own.signal,
     end() {

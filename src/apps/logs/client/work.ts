@@ -130,7 +130,8 @@ export class WorkLoop<Value> {
   }
 
   async #handle(message: Message<Value>, ackMillis: number): Promise<void> {
-    const [handler, { backoffMillis = 1000 }] = [this.#handler, this.#options];
+    const handler = this.#handler;
+    const { backoffMillis = 1000 } = this.#options;
     try {
       await handler(message);
     } catch (error) {

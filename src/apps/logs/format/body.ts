@@ -78,7 +78,8 @@ export const tooLarge = (what: string, bytes: number, bound: number): Scriptoriu
   new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, the bound is ${bound}; split them`);
 
 export function writeToBody(body: ByteWriter, records: readonly Uint8Array[], areJson: boolean): BodyRecords {
-  const [offset, runs] = [body.length, [{ count: 0, bytes: 0 }]];
+  const offset = body.length;
+  const runs = [{ count: 0, bytes: 0 }];
   for (const record of records) {
     const bytes = RECORD_HEADER_BYTES + record.length;
     if (runs.at(-1)!.count > 0 && runs.at(-1)!.bytes + bytes > MAX_RUN_BYTES) runs.push({ count: 0, bytes: 0 });
@@ -124,7 +125,8 @@ class PartCursor {
   }
 
   u32(): number {
-    const [part, used] = [this.#parts[this.#part], this.#used];
+    const part = this.#parts[this.#part];
+    const used = this.#used;
     if (part === undefined || used + 4 > part.length) return u32At(this.take(4), 0);
     this.skip(4);
     return u32At(part, used);
@@ -144,7 +146,10 @@ class PartCursor {
       views?.push(part.subarray(this.#used, this.#used + bytes));
       this.offset += bytes;
       this.#used += bytes;
-      if (this.#used === part.length) [this.#part, this.#used] = [this.#part + 1, 0];
+      if (this.#used === part.length) {
+        this.#part = this.#part + 1;
+        this.#used = 0;
+      }
     }
   }
 }

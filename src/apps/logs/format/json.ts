@@ -3,11 +3,22 @@ import { isUtf8 } from 'node:buffer';
 
 export const JSON_TYPE = 'application/json';
 
-const [QUOTE, COMMA, BACKSLASH, SPACE] = [0x22, 0x2c, 0x5c, 0x20];
-const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
-const [COLON, MINUS, PLUS, POINT, ZERO] = [0x3a, 0x2d, 0x2b, 0x2e, 0x30];
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const BACKSLASH = 0x5c;
+const SPACE = 0x20;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const COLON = 0x3a;
+const MINUS = 0x2d;
+const PLUS = 0x2b;
+const POINT = 0x2e;
+const ZERO = 0x30;
 const WORDS = ['true', 'false', 'null'].map((word) => Buffer.from(word));
-const [ESCAPED, HEX_DIGITS] = [new Set(Buffer.from('"\\/bfnrt')), new Set(Buffer.from('0123456789abcdefABCDEF'))];
+const ESCAPED = new Set(Buffer.from('"\\/bfnrt'));
+const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'));
 /** A position behind any text. A scan that has failed stays there. */
 const INVALID = 2 ** 29;
 const SHALLOW = new Uint8Array(256);
@@ -91,7 +102,8 @@ export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | n
   if (value[0] !== OPEN_ARRAY) return [value];
   const messages: Uint8Array[] = [];
   const end = value.length - 1;
-  let [start, depth] = [1, 0];
+  let start = 1;
+  let depth = 0;
   for (let at = start; at < end && messages.length < limit; at++) {
     const byte = value[at];
     if (byte === QUOTE) at = afterString(value, at) - 1;
@@ -124,7 +136,8 @@ export function joinMessages(messages: readonly Uint8Array[]): Buffer {
 
 /** Between the tokens of valid JSON, all bytes up to the space are white space. */
 function trimmed(json: Uint8Array, start: number, end: number): Uint8Array {
-  let [from, to] = [start, end];
+  let from = start;
+  let to = end;
   while (from < to && (json[from] as number) <= SPACE) from++;
   while (from < to && (json[to - 1] as number) <= SPACE) to--;
   return json.subarray(from, to);

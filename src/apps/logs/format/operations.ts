@@ -190,7 +190,9 @@ export function decodeAnswers(result: Uint8Array, count: number): readonly Answe
   const answers: Answer[] = [];
   try {
     while (answers.length < count) {
-      const [status, value, length] = [reader.u8(), reader.u64(), reader.u8()];
+      const status = reader.u8();
+      const value = reader.u64();
+      const length = reader.u8();
       answers.push(length === 0 ? { status, value } : { status, value, details: readDetails(reader, length) });
     }
     reader.end();
@@ -219,7 +221,8 @@ export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
   if (kind !== OPERATION.basedOn) return readFieldsOf(kind, reader);
-  const [basedOn, operation] = [RECORD_ID.read(reader), readFieldsOf(reader.u8(), reader)];
+  const basedOn = RECORD_ID.read(reader);
+  const operation = readFieldsOf(reader.u8(), reader);
   if (!('fence' in operation)) throw new Error(`operation ${operation.kind} cannot be based on a record`);
   return Object.assign(operation, { basedOn });
 }

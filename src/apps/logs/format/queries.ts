@@ -95,7 +95,9 @@ export function encodeRead({ log, from, sinceMillis, limit, waitMillis, ticketBy
 
 export function decodeRead(query: Uint8Array): ReadQuery {
   const reader = new ByteReader(query, 1);
-  const [log, from, sinceMillis] = [reader.ascii(NAME), reader.u64(), reader.u64()];
+  const log = reader.ascii(NAME);
+  const from = reader.u64();
+  const sinceMillis = reader.u64();
   const read = { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
   return reader.isAtEnd ? read : { ticketBytes: reader.u32(), ...read };
 }
@@ -106,7 +108,10 @@ export type PageHead = Omit<Page, 'records' | 'end'> & { readonly start: number 
 export const decodePageHead = (answer: Uint8Array): PageHead => readPageHead(new ByteReader(answer));
 
 function readPageHead(reader: ByteReader): PageHead {
-  const [id, isClosed, firstIndex, nextIndex] = [reader.u64(), reader.flag(), reader.u64(), reader.u64()];
+  const id = reader.u64();
+  const isClosed = reader.flag();
+  const firstIndex = reader.u64();
+  const nextIndex = reader.u64();
   return { id, isClosed, firstIndex, nextIndex, epochs: EPOCHS.read(reader), start: reader.u64() };
 }
 

@@ -209,9 +209,13 @@ export function encodeStreamOperation(operation: StreamOperation, memory: number
 export function readStreamOperation(kind: StreamOperation['kind'], reader: ByteReader): StreamOperation {
   if (kind !== STREAM_OPERATION.append) return readFields(OPERATIONS, kind, reader);
   const log = reader.ascii(NAME);
-  const [mediaType, streamSequence, id] = [reader.ascii(TEXT), reader.ascii(TEXT), reader.ascii(TEXT)];
+  const mediaType = reader.ascii(TEXT);
+  const streamSequence = reader.ascii(TEXT);
+  const id = reader.ascii(TEXT);
   const producer = id === '' ? null : { id, epoch: reader.u64(), sequence: reader.u64() };
-  const [at, origin, closes] = [reader.u64(), reader.u64(), reader.flag()];
+  const at = reader.u64();
+  const origin = reader.u64();
+  const closes = reader.flag();
   return { kind, log, mediaType, streamSequence, producer, at, origin, closes, records: RECORDS.read(reader) };
 }
 

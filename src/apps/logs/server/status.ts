@@ -132,7 +132,8 @@ function describePacks({ packs, packBytes, tailBytes, coldBytes }: NonNullable<L
 
 function describeLogs(logs: LogsStatus): string {
   const { count, bytes, storage, packingError } = logs;
-  const [[largest], [busiest]] = [logs.largest, logs.busiest];
+  const [largest] = logs.largest;
+  const [busiest] = logs.busiest;
   const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
   if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
   if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);

@@ -100,7 +100,8 @@ export class Group {
   reserve(span: Span, max: number, reservation: number, nowMillis: number): boolean {
     if (this.#trimmed(span) > 0) return false;
     const dueMillis = nowMillis + this.settings.ackMillis;
-    let [count, limit] = [0, max];
+    let count = 0;
+    let limit = max;
     for (const record of this.#pending.values()) {
       if (count >= limit) break;
       if (record.dueMillis > nowMillis || this.#isExhausted(record)) continue;
@@ -209,7 +210,8 @@ export class Group {
 
   offer(span: Span, nowMillis: number): Omit<Offer, 'logId' | 'isOver'> {
     const exhausted: Located[] = [];
-    let [ready, dueMillis] = [0, 0];
+    let ready = 0;
+    let dueMillis = 0;
     // A suspect ends a batch. A worker that was offered more would wait for its consumer to take the rest.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {

@@ -114,7 +114,8 @@ export class Groups {
   answer(query: Uint8Array): Uint8Array {
     if (query[0] === GROUP_QUERY.lagging) return LAGGING.encode(this.#lagging());
     const reader = new ByteReader(query);
-    const [kind, log] = [reader.u8(), reader.ascii(NAME)];
+    const kind = reader.u8();
+    const log = reader.ascii(NAME);
     const { id: logId, isClosed, records } = this.#logs.at(log);
     switch (kind) {
       case GROUP_QUERY.offer: {
@@ -209,7 +210,8 @@ export class Groups {
   }
 
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
-    const [{ log, index }, { deadLetter }] = [operation, group.settings];
+    const { log, index } = operation;
+    const { deadLetter } = group.settings;
     const append = (records: NewRecords): boolean => this.#logs.appendDeadLetter(deadLetter, records, context);
     let details: number[] = [];
     const isMoved = group.moveDeadLetter(index, context.timestampMillis, 'records' in operation, (deliveries) => {

@@ -115,11 +115,13 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
 }
 
 function packedIn(table: LogTable, { after, packs }: PackedQuery): Uint8Array {
-  const [wanted, ranges] = [new Set(packs), [] as PackedRange[]];
+  const wanted = new Set(packs);
+  const ranges: PackedRange[] = [];
   let left = SLICE_LOGS;
   for (const log of table.namesFrom(`${after}\0`)) {
     const { records } = table.at(log);
-    let [firstIndex, lastIndex] = [0, 0];
+    let firstIndex = 0;
+    let lastIndex = 0;
     for (let position = 0; position < records.extents.length; position++) {
       if (!wanted.has(records.extents.packAt(position))) continue;
       const extent = records.ownPartOf(position);
@@ -145,7 +147,8 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   if (from >= tail.firstIndex) return Buffer.concat([head, ...tail.read(from, limit, PAGE_BYTES)]);
   const extents: Extent[] = [];
   let position = records.positionOf(from);
-  let [bytes, bytesInMemory] = [0, 0];
+  let bytes = 0;
+  let bytesInMemory = 0;
   // A read by time may find nothing in the first extent, and must not end empty for that.
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);

@@ -159,7 +159,8 @@ export class Records {
   }
 
   #placeExtents(extent: Extent, end: number): boolean {
-    const [start, last] = [this.positionOf(extent.firstIndex), this.positionOf(end - 1)];
+    const start = this.positionOf(extent.firstIndex);
+    const last = this.positionOf(end - 1);
     if (this.#endOf(last) !== end) return false;
     let bytes = 0;
     let isSizeKnown = true;
@@ -189,7 +190,8 @@ export class Records {
     if (this.extents.length === 0) return;
     const old = this.extents.at(0);
     const dropped = firstIndex - old.firstIndex;
-    const [count, bytes] = [old.count - dropped, old.bytes - skip];
+    const count = old.count - dropped;
+    const bytes = old.bytes - skip;
     if (
       pack === IN_MEMORY ||
       old.pack !== pack ||

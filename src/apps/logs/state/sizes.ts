@@ -8,7 +8,9 @@ export function measureLogs(table: LogTable, { after, names }: SizesQuery): Size
     return { name, id, firstIndex: records.firstIndex, nextIndex: records.nextIndex, bytes: records.byteLength };
   };
   const largest: LogSize[] = [];
-  let [sliceBytes, last, left] = [0, '', SLICE_LOGS];
+  let sliceBytes = 0;
+  let last = '';
+  let left = SLICE_LOGS;
   for (const name of table.namesFrom(`${after}\0`)) {
     const bytes = table.at(name).records.byteLength;
     sliceBytes += bytes;

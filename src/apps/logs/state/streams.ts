@@ -403,7 +403,9 @@ export class Stream {
 
   static decode(piece: Uint8Array): Stream {
     const reader = new ByteReader(piece);
-    const [name, id, settings] = [reader.ascii(NAME), reader.u64(), STREAM_SETTINGS.read(reader)];
+    const name = reader.ascii(NAME);
+    const id = reader.u64();
+    const settings = STREAM_SETTINGS.read(reader);
     const parentage = reader.flag()
       ? {
           sourceId: reader.u64(),

@@ -149,7 +149,9 @@ export class LogTable {
   /** Makes `name` an owned log that always exists, whatever it was. One that has had records keeps its type. */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
-    [log.isOwned, log.isClosed, log.fence] = [true, false, 0];
+    log.isOwned = true;
+    log.isClosed = false;
+    log.fence = 0;
     this.streams.reset(name, log.records.nextIndex === 1 ? isJson : this.streams.isJson(log.id));
     this.#declared.add(name);
   }

@@ -102,13 +102,16 @@ export class ConsumerWatch {
       return true;
     };
     return (requests) => {
-      const [text, seen] = [rest + requests.toString('latin1'), rest.length];
+      const text = rest + requests.toString('latin1');
+      const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
       // Only values that pose as requests can declare more words. Each would have the same words read again.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
-        const [count, name, end] = [Number(match[1]), match[2]?.toLowerCase(), REQUEST.lastIndex];
+        const count = Number(match[1]);
+        const name = match[2]?.toLowerCase();
+        const end = REQUEST.lastIndex;
         isHidden ||= hides(name, text, end, seen);
         if (name === undefined || count > wordsLeft) continue;
         wordsLeft -= count;

@@ -24,7 +24,8 @@ end`;
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);
   const option = given.get('idmp') ?? given.get('idmpauto');
-  const [key, id] = [words[0], words[end]];
+  const key = words[0];
+  const id = words[end];
   if (option === undefined || key === undefined || id === undefined) return fed;
   if (keyword(id) === '*') return []; // the leader has found a duplicate, and given it no id
   const plain = [...words.slice(1, option[0]), ...words.slice(option[1])];

@@ -204,7 +204,8 @@ function certificateIn(directory: string, reporting: Reporting): Promise<Followe
       const certificate = new X509Certificate(settings.cert);
       if (!certificate.checkPrivateKey(createPrivateKey(settings.key))) throw new Error('tls.key does not fit tls.crt');
       createSecureContext(settings);
-      const [start, end] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+      const start = Date.parse(certificate.validFrom);
+      const end = Date.parse(certificate.validTo);
       return { ...settings, ending: { date: certificate.validTo, fromMillis: end - ENDING_SHARE * (end - start) } };
     } catch (cause) {
       const message = `cannot use the certificate in ${directory}: ${(cause as Error).message}`;

@@ -71,7 +71,8 @@ class UwsResponder implements Responder {
 
   /** Returns whether all of the last chunk is taken. */
   #sendFrom(offset: number): boolean {
-    const [response, { length, chunk, start }] = [this.#response, this.#body!];
+    const response = this.#response;
+    const { length, chunk, start } = this.#body!;
     if (offset === start + chunk.length) return true;
     let isTaken = false;
     response?.cork(() => {

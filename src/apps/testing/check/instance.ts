@@ -61,7 +61,8 @@ export class Instance {
 
   /** Throws a `Misuse`. */
   run(step: Step): Omit<Observation, 'digest'> {
-    const [refusals, unstorable] = [refusalCount(), UnstorableValue.count];
+    const refusals = refusalCount();
+    const unstorable = UnstorableValue.count;
     const failedTimers = this.#timers?.failed;
     const seen = this.#run(step);
     const timers = this.#timers;

@@ -69,7 +69,8 @@ export function commandInputs(typed: Description['typed'], given: object | undef
   const seeds = sample(fc.integer(), sources.length, seed);
   const commands = sources.map(({ name: path, inputs, bytesOf, textOf }, position) => {
     const name = path.slice('commands.'.length);
-    const [own, drawn] = [byName.get(name), sample(inputs, count, seeds[position]!)];
+    const own = byName.get(name);
+    const drawn = sample(inputs, count, seeds[position]!);
     const inputOf = (round: number): unknown => {
       try {
         return typeof own === 'function' ? own(round) : drawn[round % count];
@@ -111,7 +112,8 @@ const query = (source: Source, isForAll: boolean): Arbitrary<Drawn> =>
   drawing(source.inputs, (input) => ({ kind: 'query', isForAll, ...callOf(source, input) }));
 
 function sequences({ commands, queries, canSnapshot }: Sources, length: number): Arbitrary<Sequence> {
-  const [restarts, asked] = [canSnapshot ? [RESTART] : [], queries.map((source) => query(source, true))];
+  const restarts = canSnapshot ? [RESTART] : [];
+  const asked = queries.map((source) => query(source, true));
   const among = (weight: number, all: Arbitrary<Drawn>[]) =>
     all.length > 0 ? [{ weight, arbitrary: fc.oneof(...all) }] : [];
   const step = fc.oneof(

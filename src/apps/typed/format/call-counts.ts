@@ -21,7 +21,10 @@ export interface CommandFigures {
   readonly failed: number;
 }
 
-const [RETURNED, REFUSED, FAILED, COLUMNS] = [0, 1, 2, 3];
+const RETURNED = 0;
+const REFUSED = 1;
+const FAILED = 2;
+const COLUMNS = 3;
 
 export class CallCounts {
   readonly report: CallsReport;

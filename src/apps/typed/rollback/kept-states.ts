@@ -138,7 +138,8 @@ export class KeptStates {
       this.#states.at(-1)?.count(name);
       return;
     }
-    const [{ index, timestampMillis }, { seeds, cancelled }] = [entry, trace];
+    const { index, timestampMillis } = entry;
+    const { seeds, cancelled } = trace;
     this.record({ index, timestampMillis, seeds, isTimer, name, key, input, cancelled, sums: trace.sums(result) });
   }
 

@@ -138,7 +138,8 @@ const containerOf = (value: unknown): string | undefined =>
 
 /** Only containers are compared: a field that begins as null or as a string may well become something else. */
 function findOtherKind(value: unknown, initial: unknown, path: string): string | null {
-  const [found, expected] = [containerOf(value), containerOf(initial)];
+  const found = containerOf(value);
+  const expected = containerOf(initial);
   if (found === undefined || expected === undefined) return null;
   if (found !== expected) return `${path} is ${found}, and \`state()\` has ${expected} there`;
   if (found !== CONTAINERS.object) return null;

@@ -110,7 +110,8 @@ export class Parts {
       );
     const head = new ByteReader(piece, 4);
     checkRuntime(head.u8(), 'the state was written by');
-    const [name, version] = [head.ascii(CALL_NAME), head.u32()];
+    const name = head.ascii(CALL_NAME);
+    const version = head.u32();
     if (name !== this.#definition.name)
       throw new Error(`the state belongs to the machine ${name}, and this code is named ${this.#definition.name}`);
     this.events.checksum = head.u32();

@@ -210,7 +210,10 @@ export class TimerTable {
       return value;
     };
     const { set, failed, count, suspects, lastFailure } = HEAD.decode(next());
-    [this.#set, this.#failed, this.#suspects, this.#lastFailure] = [set, failed, suspects, lastFailure];
+    this.#set = set;
+    this.#failed = failed;
+    this.#suspects = suspects;
+    this.#lastFailure = lastFailure;
     for (let left = count; left > 0; )
       for (const reader = new ByteReader(next()); !reader.isAtEnd; left--)
         this.#add(new QueuedTimer(TIMER.read(reader)));

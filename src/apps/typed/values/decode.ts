@@ -76,7 +76,8 @@ export class ValueReader {
   }
 
   #newKey(table: Table): Primitive {
-    const [tag, isName] = [this.#tag(), hasProperties(table.kind)];
+    const tag = this.#tag();
+    const isName = hasProperties(table.kind);
     const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
     if (isName && typeof key !== 'string') throw malformed('a key that is no string');
     if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');

@@ -5,7 +5,8 @@ const MAX_DEPTH = 8;
 const MAX_BYTES = 1024;
 /** Each function takes the place where it writes, and returns the next. This one is beyond the end, so they all pass it on. */
 const NOT_SIMPLE = MAX_BYTES + 1;
-const [QUOTE, BACKSLASH] = [0x22, 0x5c];
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
 const scratch = new Uint8Array(MAX_BYTES);
 let isBusy = false;
 

@@ -328,7 +328,8 @@ const fromSecret = (parent: string): Command =>
       const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile);
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
-      const [tls, file] = [join(root, 'tls'), join(root, 'cluster.json')];
+      const tls = join(root, 'tls');
+      const file = join(root, 'cluster.json');
       const before = await certificateAt(tls);
       if (before === null ? existsSync(file) : uriOf(before.name) !== uriOf(name))
         throw new ScriptoriumError(

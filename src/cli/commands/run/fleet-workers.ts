@@ -37,7 +37,8 @@ async function flagsAndFiles(given: Given) {
   };
   const files: Record<string, string> = {};
   const bring = (flag: string, name: string, text: string, whyFixed?: string): void => {
-    const [path, here] = [`files/${name}`, join(outDir, 'files', name)];
+    const path = `files/${name}`;
+    const here = join(outDir, 'files', name);
     if (whyFixed !== undefined && existsSync(here) && readFileSync(here, 'utf8') !== text)
       throw badOption(`${flag} is not what this fleet was made with, and nothing was changed: ${whyFixed}`);
     workerFlags[flag] = path;

@@ -76,7 +76,8 @@ function* batchesOf(records: Iterable<Uint8Array>): Generator<Uint8Array[], void
     for (const record of records) {
       if (batch.length > 0 && bytes + record.length > BATCH_BYTES) {
         const full = batch;
-        [batch, bytes] = [[], 0];
+        batch = [];
+        bytes = 0;
         yield full;
       }
       batch.push(record);
@@ -185,7 +186,8 @@ const read = defineCommand({
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const { limit } = settings;
-      const [found, printer] = [await existing(logs, settings.log!), printerOf(settings.format)];
+      const found = await existing(logs, settings.log!);
+      const printer = printerOf(settings.format);
       const records = () => found.read({ ...startOf(settings), ...(limit && { limit }) });
       await printAll(process.stdout, records, (record) => printer(found.name, record));
     }),
@@ -209,7 +211,8 @@ const follow = defineCommand({
     const { asPrefix } = settings;
     if (asPrefix && (settings.fromIndex ?? settings.afterRecord) !== undefined)
       throw badOption('--after-record or --from-index is for one log, so not for --as-prefix');
-    const [name, printer] = [settings.log!, printerOf(settings.format)];
+    const name = settings.log!;
+    const printer = printerOf(settings.format);
     return await withLogs(settings, async (logs) => {
       if (asPrefix) {
         const records = (signal: AbortSignal) => logs.follow({ prefix: name, signal });

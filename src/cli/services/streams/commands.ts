@@ -98,7 +98,8 @@ const remove = defineCommand({
   examples: ['--file tokens.json --name shop'],
   options: { file, name, json },
   async run(settings) {
-    const [path, removed] = [needed(settings.file, '--file'), needed(settings.name, '--name')];
+    const path = needed(settings.file, '--file');
+    const removed = needed(settings.name, '--name');
     await change(path, (entries) => {
       if (!entries.some((it) => it.name === removed)) throw badOption(`${path} has no token ${removed}`);
       return entries.filter((it) => it.name !== removed);

@@ -59,7 +59,8 @@ export const call = defineCommand({
   optionalOperand: 'input',
   options,
   async run(settings) {
-    const [name, input] = [settings.handler!, parseInput(settings.input)];
+    const name = settings.handler!;
+    const input = parseInput(settings.input);
     const deadlineMillis = DEADLINE_MILLIS;
     await using client = await connectTo(settings, 'which was not made by defineMachine: nothing was done');
     const kind = kindOf(await describeMachine(client, { deadlineMillis }), settings);

@@ -13,7 +13,13 @@ import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from 
 const EVENTS_BYTES = 512 * 1024;
 /** u32 link, u32 length, u16 kind, u16 close code, u32 microseconds for which it was held. */
 const EVENT_HEADER_BYTES = 16;
-const [MESSAGE, PING, PONG, CLOSE, VIOLATION, PARTIAL, ENDED] = [1, 2, 3, 4, 5, 6, 7];
+const MESSAGE = 1;
+const PING = 2;
+const PONG = 3;
+const CLOSE = 4;
+const VIOLATION = 5;
+const PARTIAL = 6;
+const ENDED = 7;
 
 /** The native links of one server. */
 export class NativeFramings {
@@ -30,7 +36,8 @@ export class NativeFramings {
   /** Returns null if the addon cannot have the connection. One without TLS can then still be used. */
   takeOver(stream: Socket | NativeTlsSocket, options: FramingOptions): Framing | null {
     const socket = tcpSocketOf(stream);
-    const [handle, descriptor] = [handleOf(socket), descriptorOf(socket)];
+    const handle = handleOf(socket);
+    const descriptor = descriptorOf(socket);
     if (descriptor === null || handle?.readStop === undefined) return null;
     const session = stream instanceof NativeTlsSocket ? stream.release() : null;
     if (session === null && stream !== socket) return null; // TLS has ended, and the link must not go on without it

@@ -90,7 +90,8 @@ export class PackAssembler {
 
   async *#pieces(size: number, plan: Uint8Array, index: Index): AsyncGenerator<Piece, void> {
     const length = blocksIn(size) * BLOB_BLOCK_BYTES;
-    const [memory, scratch] = [this.#pool.take(length), this.#pool.take(MAX_BATCH_BYTES)];
+    const memory = this.#pool.take(length);
+    const scratch = this.#pool.take(MAX_BATCH_BYTES);
     try {
       const pack = memory.subarray(0, length).fill(0, size);
       const [commands, packs, checks]: [Copy[], PackCopy[], (() => boolean)[]] = [[], [], []];
@@ -157,7 +158,8 @@ function* readsOf<Span extends PackRange>(spans: readonly Span[]): Generator<rea
     blocks += blocksTouchedBy(span).blocks;
     if (blocks * BLOB_BLOCK_BYTES < READ_BYTES) continue;
     yield read;
-    [read, blocks] = [[], 0];
+    read = [];
+    blocks = 0;
   }
   if (read.length > 0) yield read;
 }

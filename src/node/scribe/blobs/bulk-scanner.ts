@@ -171,7 +171,8 @@ export async function bulkAt(
   const find = () => entries.findBulk(index, index);
   try {
     const stub = decodeBatch(await entries.readStubs(index, 1));
-    const [{ pack, offset, length }, { segment, position }] = [stub.place!, find()!];
+    const { pack, offset, length } = stub.place!;
+    const { segment, position } = find()!;
     return {
       run: { pack, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },
       ...stub,

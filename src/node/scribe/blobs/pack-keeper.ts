@@ -315,7 +315,8 @@ export class PackKeeper {
   }
 
   #prune(): void {
-    const [{ alarms }, key] = [this.#options, 'packs could not be deleted'];
+    const { alarms } = this.#options;
+    const key = 'packs could not be deleted';
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
       .then(

@@ -57,7 +57,9 @@ export class BlobStore {
       if (options.peers() === null)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
     };
-    [this.options, this.files, this.labels] = [options, files, labels];
+    this.options = options;
+    this.files = files;
+    this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
     // The packs that a waiting plan reads are not deleted yet.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);

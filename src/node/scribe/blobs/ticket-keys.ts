@@ -33,7 +33,8 @@ export class TicketKeys {
 
   /** Throws FORBIDDEN unless a worker has lately made this MAC for just these ranges. */
   check(ranges: readonly PackRange[], mac: Uint8Array): void {
-    const [now, encoded] = [this.#clock.now(), RANGES.encode(ranges)];
+    const now = this.#clock.now();
+    const encoded = RANGES.encode(ranges);
     if (this.#keys.some(({ key, since }) => now - since < 2 * KEY_MILLIS && timingSafeEqual(macOf(key, encoded), mac)))
       return;
     throw new ScriptoriumError('FORBIDDEN', 'the ticket has expired, or is not for these ranges; ask a worker again');

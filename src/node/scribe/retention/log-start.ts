@@ -169,13 +169,15 @@ export class LogStart {
    * has no room to do it goes on.
    */
   #hasKept(start: Kept): boolean {
-    const [{ index, isReached }, { scanner }] = [start, this.#parts.blobs()];
+    const { index, isReached } = start;
+    const { scanner } = this.#parts.blobs();
     if (this.#isKeeping) return false;
     if ((this.#keptFor?.index === index && this.#keptFor.isReached === isReached) || !scanner.needsLog(index))
       return true;
     this.#isKeeping = true;
     const end = (goesOn: boolean): void => {
-      [this.#isKeeping, this.#keptFor] = [false, start];
+      this.#isKeeping = false;
+      this.#keptFor = start;
       if (goesOn) this.moveUp();
       this.#keptFor = null;
     };
@@ -200,7 +202,8 @@ export class LogStart {
     if (this.#isReserving || bytes === budget.reservedBytes || blobs().objects.arriving.size > 0) return;
     this.#isReserving = true;
     void budget.reserve(bytes).then((isDone) => {
-      [this.#isReserving, this.#isReserveShort] = [false, !isDone];
+      this.#isReserving = false;
+      this.#isReserveShort = !isDone;
     });
   }
 

@@ -53,7 +53,8 @@ export class ScribeClocks implements DriverObserver {
 
   #decide(): void {
     if (this.#core === null) return;
-    const [now, own] = [this.#clock.now(), this.#clock.wallMillis()];
+    const now = this.#clock.now();
+    const own = this.#clock.wallMillis();
     const bounds = timeBoundsOf(this.#core.configuration.configuration, own, (storageUuid) => {
       const offset = this.#offsets.get(scribeKey(storageUuid));
       return offset === undefined ? null : now + offset;

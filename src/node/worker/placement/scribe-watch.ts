@@ -71,7 +71,10 @@ export class ScribeWatch {
   async #poll(): Promise<void> {
     const { members, peers, followers } = this.#worker;
     const decides = this.#decides;
-    if (!decides) [this.#spares, this.#waiting] = [[], null];
+    if (!decides) {
+      this.#spares = [];
+      this.#waiting = null;
+    }
     if (!decides && this.#polls++ % POLLS_FOR_ZONES !== 0) return;
     const witnesses = decides ? followers() : [];
     const [scribes, workers] = await Promise.all([

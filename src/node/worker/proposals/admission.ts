@@ -119,7 +119,8 @@ const bytesOf = ({ bytes, body }: Proposal): number => bytes + (body?.length ?? 
 function copyOf(proposal: Proposal): Proposal {
   const writer = new EntryWriter(proposal.bytes);
   proposal.write(writer);
-  const [{ count, section }, { body }] = [writer.take(), proposal];
+  const { count, section } = writer.take();
+  const { body } = proposal;
   return {
     count,
     bytes: section.length,

@@ -35,7 +35,8 @@ export class BodyReceiver {
 
   /** Returns the body, or OVERLOADED if it has had to make way. Throws BAD_FRAME. */
   finish(length: number, last: Uint8Array): Body | ScriptoriumError {
-    const [pieces, count] = [[...this.#pieces, last], this.#count];
+    const pieces = [...this.#pieces, last];
+    const count = this.#count;
     this.release();
     this.#count = 0;
     check(last, length - count * BODY_PIECE_BYTES);

@@ -77,7 +77,8 @@ export class BodySpace {
 
   #renewed(scribe: BlobHolder, bytes: number): Credit {
     const credit: Credit = this.#credits.get(scribe) ?? { limit: 0, renewAt: 0, askedAt: -Infinity, isAsking: false };
-    const [now, admitted] = [systemClock.now(), this.#admittedBytes];
+    const now = systemClock.now();
+    const admitted = this.#admittedBytes;
     if (credit.isAsking || (now - credit.askedAt < ASK_MILLIS && admitted <= credit.renewAt)) return credit;
     this.#credits.set(scribe, Object.assign(credit, { askedAt: now, renewAt: Infinity, isAsking: true }));
     const stored = admitted - this.#parts.pendingBytes();

@@ -22,7 +22,9 @@ export class OpenPack {
   /** Call this before the first body of a batch of commands, which begins at the entry `index`. */
   begin(index: Index, now: number, { packBytes, packMillis }: PackLimits): void {
     if (this.#id !== 0 && this.#bytes < Math.min(packBytes, MAX_PACK_BYTES / 2) && now < this.closesAt) return;
-    [this.#id, this.#bytes, this.closesAt] = [index, 0, now + packMillis];
+    this.#id = index;
+    this.#bytes = 0;
+    this.closesAt = now + packMillis;
   }
 
   take(length: number): PackRange {
@@ -31,6 +33,7 @@ export class OpenPack {
   }
 
   close(): void {
-    [this.#id, this.closesAt] = [0, Number.POSITIVE_INFINITY];
+    this.#id = 0;
+    this.closesAt = Number.POSITIVE_INFINITY;
   }
 }

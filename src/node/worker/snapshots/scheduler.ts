@@ -166,7 +166,8 @@ export class SnapshotScheduler {
   #throttleWrites(logBytes: number): () => void {
     const { driver, alarms } = this.#worker;
     const since = systemClock.now();
-    const [before, replayBefore] = [driver.committedBytes, driver.tally.replayBytes];
+    const before = driver.committedBytes;
+    const replayBefore = driver.tally.replayBytes;
     let freeRate: number | null = null;
     const poll = (): void => {
       const grown = driver.committedBytes - before;

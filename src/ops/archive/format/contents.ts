@@ -50,10 +50,12 @@ export const firstMillisOf = (batches: readonly Batch[]): number =>
   batches.find(({ timestampMillis }) => timestampMillis > 0)?.timestampMillis ?? 0;
 
 export function nameOfSegment(batches: readonly Batch[]): SegmentName {
-  const [first, last] = [batches[0], batches.at(-1)];
+  const first = batches[0];
+  const last = batches.at(-1);
   if (first === undefined || last === undefined) throw badFrame('a segment without batches');
   checkAdjacent(null, batches);
-  const [firstMillis, lastMillis] = [firstMillisOf(batches), last.timestampMillis];
+  const firstMillis = firstMillisOf(batches);
+  const lastMillis = last.timestampMillis;
   return { firstIndex: first.firstIndex, lastIndex: lastIndex(last), firstMillis, lastMillis };
 }
 

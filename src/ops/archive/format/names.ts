@@ -90,7 +90,9 @@ export function parseSegmentKey(key: string): SegmentName | null {
 export function parseSnapshotKey(key: string): SnapshotName | null {
   const found = /^snapshots\/(\d{16})-([0-9a-f]{16})-(\d{16})-(\d{16})$/.exec(key);
   if (found === null) return null;
-  const [index, millis, parts] = [Number(found[1]), Number(found[3]), Number(found[4])];
+  const index = Number(found[1]);
+  const millis = Number(found[3]);
+  const parts = Number(found[4]);
   return index >= 1 && [index, millis, parts].every(Number.isSafeInteger)
     ? { index, millis, tag: found[2]!, parts }
     : null;

@@ -58,7 +58,8 @@ export async function* replacedBy(
   for (const until of [{ index }, { millis }])
     yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
   yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
-  let [beyond, keepsOpening] = [0, false];
+  let beyond = 0;
+  let keepsOpening = false;
   yield* steps(list(FOLDERS.segments), (key) => {
     const segment = parseSegmentKey(key);
     if (segment === null) return null;

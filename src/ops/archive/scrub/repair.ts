@@ -79,7 +79,8 @@ export class ArchiveRepair {
   async #log(range: Hole, maxBytes: number): Promise<void> {
     for (let after = await this.#entryAt(range.firstIndex - 1); after.index < range.lastIndex; ) {
       const batches = await this.#scribes.log(after, range.lastIndex, maxBytes, this.#signal);
-      const [first, last] = [after.index + 1, batches.at(-1)!];
+      const first = after.index + 1;
+      const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
       // Which packs these entries commit was lost with them, so all are named that they may.
       const { live } = await this.#packsAt(first - 1, after.index);

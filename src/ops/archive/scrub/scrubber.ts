@@ -92,7 +92,8 @@ export class Scrubber {
     until = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<number, void> {
     const { archive, signal, archivedIndex, livePacks } = this.#parts;
-    const [packs, bundles] = [new Set<number>(), new Set<string>()];
+    const packs = new Set<number>();
+    const bundles = new Set<string>();
     const needs = async (at: Index, ids: readonly number[], codes: readonly (MachineCode | null | undefined)[]) => {
       for (const id of ids) {
         if (!packs.has(id) && !livePacks().has(id)) await this.pack(id, effort, at);
@@ -105,7 +106,8 @@ export class Scrubber {
     };
     for (let start = first, end = Math.min(until, archivedIndex() + 1); (start?.index ?? 0) < end; ) {
       const stretch = (await effort.retry(() => firstOf(archive.lister(signal).stretches(start))))!;
-      const [from, { next }] = [start?.index ?? 0, stretch];
+      const from = start?.index ?? 0;
+      const { next } = stretch;
       let isDead = (_id: number): boolean => false;
       await effort.spend(0);
       for (const name of [...stretch.snapshots, ...stretch.incompleteSnapshots]) {
@@ -160,7 +162,8 @@ export class Scrubber {
   /** Resolves with the archive's copy, mended if need be; with null if it has no good one. */
   pack(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
     const { archive, signal, livePacks } = this.#parts;
-    const [key, size] = [packKey(id), livePacks().get(id)];
+    const key = packKey(id);
+    const size = livePacks().get(id);
     const read = async ({ spend }: Effort): Promise<Uint8Array> => {
       const bytes = await archive.getPack(id, signal);
       await spend(bytes.length);
@@ -296,7 +299,8 @@ const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firs
 
 /** The segments of a stretch and the holes between them, in order. */
 function* logOf({ start, next, segments }: Stretch): Generator<SegmentName | ToldHole, void> {
-  const [from, until] = [start?.index ?? 0, next?.index ?? Number.POSITIVE_INFINITY];
+  const from = start?.index ?? 0;
+  const until = next?.index ?? Number.POSITIVE_INFINITY;
   const own = segments.filter(({ firstIndex, lastIndex }) => lastIndex > from && firstIndex <= until);
   let end = from;
   for (const name of own.sort((one, other) => one.firstIndex - other.firstIndex)) {

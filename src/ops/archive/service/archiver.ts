@@ -159,7 +159,8 @@ class Archiver implements BuiltInService {
 
   /** A copy of a cluster has no uploader, but needs its cold packs back before it can leave the original's archive. */
   #bringPacksBack(isWanted: boolean): void {
-    const [worker, { archive: setting }] = [this.#worker, this.#worker.configuration()];
+    const worker = this.#worker;
+    const { archive: setting } = this.#worker.configuration();
     if (!isWanted || setting === undefined || keyState(setting, this.#own) === 'missing') {
       this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'this worker brings no more packs back'));
       this.#bringingBack = null;

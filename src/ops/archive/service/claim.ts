@@ -160,7 +160,9 @@ export class Claim {
   }
 
   async #findForeign(): Promise<Name | null> {
-    const [lister, [from, next], startedAt] = [this.#archive.lister(), this.#scanFrom, systemClock.now()];
+    const lister = this.#archive.lister();
+    const [from, next] = this.#scanFrom;
+    const startedAt = systemClock.now();
     for (const names of [lister.segments(from), lister.snapshots(from)]) {
       const unknown: Name[] = [];
       for await (const name of names)

@@ -92,7 +92,8 @@ function nullIfDamaged(error: unknown): null {
 export async function findGaps(archive: Archive, sinceMillis: number, signal: AbortSignal): Promise<Gap[]> {
   const lister = archive.lister(signal);
   const from = (await firstOf(lister.snapshotsUntil({ millis: sinceMillis })))?.index ?? 0;
-  const [snapshots, segments] = [[] as SnapshotName[], [] as SegmentName[]];
+  const snapshots: SnapshotName[] = [];
+  const segments: SegmentName[] = [];
   for await (const name of lister.snapshots(from)) snapshots.push(name);
   const until = snapshots.at(-1)?.index ?? from;
   if (until === from) return [];

@@ -42,7 +42,8 @@ export class Prerequisites {
 
   /** Resolves with the packs for the segment's header. */
   async ofSegment(batches: readonly Batch[]): Promise<readonly number[]> {
-    const [first, last] = [batches[0]!.firstIndex, lastIndex(batches.at(-1)!)];
+    const first = batches[0]!.firstIndex;
+    const last = lastIndex(batches.at(-1)!);
     const swaps = batches.filter(({ swap }) => swap !== undefined);
     for (const { swap } of swaps) await this.#putBundle(swap!.to);
     await this.#learn(swaps.at(-1)?.firstIndex ?? first - 1, last);
@@ -97,7 +98,8 @@ export class Prerequisites {
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#packs.has(id));
     if (wanted.length === 0) return;
-    const [left, read] = [wanted.values(), await scribes.packReader()];
+    const left = wanted.values();
+    const read = await scribes.packReader();
     const uploadRest = async (): Promise<void> => {
       for (const id of left) {
         await archive.putPack(id, await read(id), signal);

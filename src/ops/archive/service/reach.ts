@@ -63,7 +63,8 @@ export class Reach {
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
     if (url === this.#url) return;
-    [this.#url, this.isProven] = [url, false];
+    this.#url = url;
+    this.isProven = false;
     if (url !== undefined) void this.#poll();
   }
 
@@ -87,7 +88,8 @@ export class Reach {
   }
 
   async #poll(): Promise<void> {
-    const [{ archive: setting }, leads] = [this.#worker.configuration(), this.#worker.isLeader()];
+    const { archive: setting } = this.#worker.configuration();
+    const leads = this.#worker.isLeader();
     // A missing key has an alarm of its own.
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
@@ -102,7 +104,8 @@ export class Reach {
       );
     this.isProven = mayOpen && !leads && !this.#own.isReadOnly && why === null;
     this.#polls = why === null ? 0 : this.#polls + 1;
-    const [{ alarms }, hasLasted] = [this.#worker, this.#polls >= GRACE_POLLS];
+    const { alarms } = this.#worker;
+    const hasLasted = this.#polls >= GRACE_POLLS;
     if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
     else alarms.clear(FAILING_ARCHIVE);
     if (hasLasted && !leads)

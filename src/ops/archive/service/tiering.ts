@@ -106,7 +106,9 @@ export class TieringRound {
     const due = this.#live
       .filter((id) => wished.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.packs);
-    const [proven, turns, read] = [new Set<number>(), new Semaphore(PROOFS_AT_ONCE), await scribes.packReader()];
+    const proven = new Set<number>();
+    const turns = new Semaphore(PROOFS_AT_ONCE);
+    const read = await scribes.packReader();
     await allEnded(
       due.map((id) => this.#attempt(turns.run(1, () => this.#prove(id, read)).then(() => proven.add(id)))),
     );

@@ -123,7 +123,8 @@ export class Upkeep {
    * would leave a gap, once the scribes have deleted dead packs of that time.
    */
   async mendAlone(key: string): Promise<boolean> {
-    const [{ archive, signal }, name] = [this.#parts, parseSegmentKey(key)];
+    const { archive, signal } = this.#parts;
+    const name = parseSegmentKey(key);
     if (name === null) return false;
     const before = await firstOf(archive.lister(signal).segments(name.firstIndex - 1));
     if (before?.lastIndex !== name.firstIndex - 1) return false;
@@ -134,7 +135,8 @@ export class Upkeep {
   /** See `ColdTier.prove`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */
   async prove(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
-    const [parts, left] = [{ ...this.#parts, scrubber: this.#scrubber }, new Set(ids)];
+    const parts = { ...this.#parts, scrubber: this.#scrubber };
+    const left = new Set(ids);
     for (let tries = 1; ; tries++) {
       try {
         const catalog = await this.#readCatalog(worker.tailIndex());
@@ -282,7 +284,8 @@ export class Upkeep {
   }
 
   #repeat(job: Job, restMillis: () => number, work: () => Promise<void>): void {
-    const [attempts, { signal }] = [this.#attempts, this.#parts];
+    const attempts = this.#attempts;
+    const { signal } = this.#parts;
     const loop = async (): Promise<never> => {
       for (let failures = 0; ; ) {
         // A long rest is cut short when it comes to be shorter.
@@ -299,7 +302,8 @@ export class Upkeep {
   }
 
   #effortOf(job: Job): Effort {
-    const [attempts, { signal }] = [this.#attempts, this.#parts];
+    const attempts = this.#attempts;
+    const { signal } = this.#parts;
     let paidAt = Number.NEGATIVE_INFINITY;
     return {
       retry: (work) => attempts.repeat(job, signal, work),

@@ -166,7 +166,10 @@ export class Uploader {
       } catch (error) {
         if (isGone(error)) this.#lostAfter = this.#index ?? 0;
       }
-      if (hasLost) [this.#index, this.#lostAfter] = [0, -1];
+      if (hasLost) {
+        this.#index = 0;
+        this.#lostAfter = -1;
+      }
       stopping.removeEventListener('abort', end);
       end();
     }
@@ -235,7 +238,8 @@ export class Uploader {
 
   #noteGap(last: Index, { id: { index }, timestampMillis: millis }: Snapshot): void {
     const { logger } = this.#worker;
-    const [from, to] = [last + 1, index - 1];
+    const from = last + 1;
+    const to = index - 1;
     logger.info({ index }, 'the archive begins at a snapshot');
     // An archive that is empty has no gap that would tell of it.
     if (last === 0 && this.#hasLostObjects)
@@ -259,7 +263,8 @@ export class Uploader {
           () => this.#gather(after, signal),
           isGone,
         );
-        const [firstMillis, last] = [firstMillisOf(batches), batches.at(-1)!];
+        const firstMillis = firstMillisOf(batches);
+        const last = batches.at(-1)!;
         this.#oldestMillis = Math.min(this.#oldestMillis || firstMillis, firstMillis);
         const needing = () => prerequisites.ofSegment(batches);
         const packs = await this.#attempts.repeat('packs and code', signal, needing, isGone);

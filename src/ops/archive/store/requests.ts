@@ -72,7 +72,8 @@ function resolvers<T>() {
   let resolve!: (value: T) => void;
   let reject!: (error: unknown) => void;
   const promise = new Promise<T>((onValue, onError) => {
-    [resolve, reject] = [onValue, onError];
+    resolve = onValue;
+    reject = onError;
   });
   return { promise, resolve, reject };
 }

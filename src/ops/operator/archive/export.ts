@@ -53,7 +53,8 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
     await assertUnused(checkStoreUrl(url), target, setting);
     const exported = await withHeldPacks(contacts, storageOf(configuration), async (packsAt) => {
       const { snapshot, packs } = await chooseSnapshot(contacts, scribes, packsAt);
-      let [packBytes, done] = [0, 0];
+      let packBytes = 0;
+      let done = 0;
       for (const [id, found] of packs) {
         const parts = await readPack(id, found, archive, contacts, configuration);
         await target.putPack(id, parts);

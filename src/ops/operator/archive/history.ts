@@ -73,7 +73,9 @@ async function findChange(
 ): Promise<{ last: number; changedAt: number | null }> {
   const after = start === null ? ORIGIN : (await archive.getSnapshot(start)).snapshot.id;
   const { length } = route.plan(start === null ? [] : [start]).segments;
-  let [last, changedAt, done] = [after.index, null as number | null, 0];
+  let last = after.index;
+  let changedAt = null as number | null;
+  let done = 0;
   for await (const batches of route.log(start, after)) {
     for (const { swap, firstIndex } of batches)
       if (swap !== undefined && !isNamingCommand(swap)) changedAt = firstIndex;

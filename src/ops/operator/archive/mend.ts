@@ -33,7 +33,9 @@ export async function mendArchive(
     memberAddresses: membersOf(configuration).map(({ address }) => address),
     voterAddresses: storageOf(configuration).scribes,
   };
-  const [ending, mended, now] = [new AbortController(), [] as string[], systemClock.wallMillis()];
+  const ending = new AbortController();
+  const mended: string[] = [];
+  const now = systemClock.wallMillis();
   const { signal } = ending;
   const scrubber = new Scrubber({
     archive,

@@ -87,7 +87,8 @@ function withRetries(store: Store): Store {
       for (let attempt = 0, last = startAfter; ; attempt++) {
         try {
           for await (const object of store.list(folder, last, signal)) {
-            [attempt, last] = [0, object.key];
+            attempt = 0;
+            last = object.key;
             yield object;
           }
           return;

@@ -69,7 +69,8 @@ async function entriesOf(archive: Archive, name: Name, signal?: AbortSignal): Pr
 
 function firstDifference(ones: readonly Entries[], others: readonly Entries[]): Point | null {
   for (let [at, otherAt] = [0, 0]; at < ones.length && otherAt < others.length; ) {
-    const [one, other] = [ones[at]!, others[otherAt]!];
+    const one = ones[at]!;
+    const other = others[otherAt]!;
     const index = Math.max(one.first, other.first);
     if (index <= Math.min(one.last, other.last) && !agree(one, other))
       return { index, millis: Math.min(one.millis, other.millis) };

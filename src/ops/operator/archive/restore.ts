@@ -255,7 +255,8 @@ class Copy {
       options.progress?.('restoring the packs of named logs', (position + 1) / packs.live.length);
     }
     await this.#copyBundle(snapshot.code);
-    [this.#last, this.#millis] = [snapshot.id, snapshot.timestampMillis];
+    this.#last = snapshot.id;
+    this.#millis = snapshot.timestampMillis;
   }
 
   async #copyLog(start: SnapshotName | null): Promise<void> {
@@ -268,7 +269,8 @@ class Copy {
       const last = batches.at(-1)!;
       if (last.term > this.#last.term) scribes.enterTerm(last.term);
       await scribes.append(batches.map((batch) => withMembers(batch, cluster)));
-      [this.#last, this.#millis] = [{ index: lastIndex(last), term: last.term }, last.timestampMillis];
+      this.#last = { index: lastIndex(last), term: last.term };
+      this.#millis = last.timestampMillis;
       options.progress?.('restoring the log', Math.min(1, ++done / total));
     }
     await this.#putOpenPack();
@@ -284,7 +286,8 @@ class Copy {
   }
 
   async #putOpenPack(): Promise<void> {
-    const [open, { own, signal }] = [this.#open, this.#parts.options];
+    const open = this.#open;
+    const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#packs.has(open.id)) return;
     // Zeros must not stand in for bodies that were lost.

@@ -58,7 +58,8 @@ export class Route {
   /** Does without a snapshot, and lists the stretch before it if the route must now begin there. */
   async avoidStart(name: SnapshotName, fault: ScriptoriumError): Promise<void> {
     this.#avoid(name, fault);
-    const [{ segments, snapshots }, index] = [this.#usable, this.#earliest?.index];
+    const { segments, snapshots } = this.#usable;
+    const index = this.#earliest?.index;
     if (index === undefined || snapshots.some((other) => isUntil(other, this.until))) return;
     const earlier = await this.#archive.lister(this.#signal).stretchAt({ index: index - 1 });
     this.#earliest = earlier.start;

@@ -190,8 +190,11 @@ class Feed {
           if (lost !== null) throw lost;
           if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
           for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
-          if (lastIndex(batch) >= this.#from)
-            [this.#from, this.#archiveFault, fruitless] = [lastIndex(batch) + 1, null, 0];
+          if (lastIndex(batch) >= this.#from) {
+            this.#from = lastIndex(batch) + 1;
+            this.#archiveFault = null;
+            fruitless = 0;
+          }
         }
         return;
       } catch (error) {

@@ -34,7 +34,8 @@ function checkClocks({ cluster }: Facts): readonly Alarm[] {
 const numbersOf = (version: string): readonly number[] => version.split(/[.-]/, 3).map(Number);
 
 function isOlder(one: string, other: string): boolean {
-  const [left, right] = [numbersOf(one), numbersOf(other)];
+  const left = numbersOf(one);
+  const right = numbersOf(other);
   const at = left.findIndex((number, place) => number !== right[place]);
   return at >= 0 && left[at]! < right[at]!;
 }

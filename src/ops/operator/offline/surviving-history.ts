@@ -80,7 +80,8 @@ export class SurvivingHistory {
       }),
     );
     const catalog = newestCatalog(lists.filter((list) => list.catalog.index <= index));
-    const [isDead, isDeadInArchive] = [deadBy(catalog), deadBy(this.archive?.snapshot?.packs ?? NO_CATALOG)];
+    const isDead = deadBy(catalog);
+    const isDeadInArchive = deadBy(this.archive?.snapshot?.packs ?? NO_CATALOG);
     const found = new Map(findPacks(lists, catalog).found.map((pack) => [pack.id, pack]));
     const named = [...lists.flatMap((list) => list.catalog.live), ...((await this.archive?.packIds(index)) ?? [])];
     const ids = [...found.keys(), ...named].filter((id) => id <= index && !isDead(id) && !isDeadInArchive(id));
@@ -112,7 +113,8 @@ export class SurvivingHistory {
   #taken(batches: readonly Batch[]): readonly Batch[] {
     for (const batch of batches) {
       const { term, configuration, kind, place } = batch;
-      [this.last, this.millis] = [{ index: lastIndex(batch), term }, batch.timestampMillis];
+      this.last = { index: lastIndex(batch), term };
+      this.millis = batch.timestampMillis;
       this.#termEnds.set(term, this.last.index);
       if (configuration !== undefined) this.configuration = { id: firstOf(batch), configuration };
       if (kind === 'body' && place?.offset === 0) this.#loggedPacks.add(place.pack);

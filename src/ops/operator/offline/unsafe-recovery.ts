@@ -129,7 +129,8 @@ export function planRecovery(
   options: PlanOptions = {},
 ): Promise<RecoveryPlan> {
   return withRemains(directories, allowBuffered, options, async ({ logs, best, history }) => {
-    const [survivors, chosen] = [logs.map(inspect), inspect(best)];
+    const survivors = logs.map(inspect);
+    const chosen = inspect(best);
     const missing = survivors
       .filter(({ commit }) => !best.holds(commit))
       .map(({ commit, identity }) => ({ ...commit, knownBy: identity.scribeId }));
@@ -354,7 +355,8 @@ async function copyPacks({ history, plan, file, target, own, keyFile, coldThroug
   const packs = await history.packs();
   const cold =
     own && openOwnArchive(own.url, file.clusterId, keyFile === undefined ? null : await readKeyFile(keyFile));
-  let [done, lost] = [0, 0];
+  let done = 0;
+  let lost = 0;
   try {
     for (const [id, onDisks] of packs) {
       const bytes = (await history.archive?.pack(id)) ?? null;

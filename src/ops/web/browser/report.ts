@@ -61,7 +61,8 @@ function drawLabels(plot: uPlot, { labels = [], goal }: Chart): void {
   const taken: DOMRect[] = [];
   const chosen: DOMRect[] = [];
   for (const { x, y, text, series, isChosen } of labels) {
-    const [left, top] = [plot.valToPos(x, 'x'), plot.valToPos(y, 'y')];
+    const left = plot.valToPos(x, 'x');
+    const top = plot.valToPos(y, 'y');
     if (isChosen) taken.push(put('ring', '', left, top).getBoundingClientRect());
     const label = put(isChosen ? 'point-label chosen' : 'point-label', text, left, top);
     if (!isChosen) label.style.color = colourOf(series);

@@ -47,7 +47,8 @@ export class GroupCommitStore implements Store {
     // Wait one tick, so that all appends of this tick share the first commit.
     await new Promise<void>((resolve) => process.nextTick(resolve));
     while (this.#waiting.length > 0) {
-      const [waiting, entries] = [this.#waiting.splice(0), this.#entries.splice(0)];
+      const waiting = this.#waiting.splice(0);
+      const entries = this.#entries.splice(0);
       try {
         await this.#commit(entries);
         for (const { resolve } of waiting) resolve();

@@ -224,7 +224,8 @@ class GroupsWorkload implements Workload {
   }
 
   async #settle(message: Message, random: Random): Promise<void> {
-    const [clients, counts] = [this.#clients, this.#counts];
+    const clients = this.#clients;
+    const counts = this.#counts;
     if (message.deliveries > 1) counts.again += 1;
     if (random.chance(0.05)) counts.abandoned += 1;
     else if (message.index % FAILING === 0 || random.chance(0.1)) {
@@ -262,7 +263,8 @@ class GroupsWorkload implements Workload {
     await pause(STATUS_REST_MILLIS);
     const ending = await this.#clients.call('read', () => this.#groups[0]!.status());
     if (ending.kind !== 'answered' || ending.value === null) return;
-    const [before, { floor }] = [this.#status.floor, ending.value];
+    const before = this.#status.floor;
+    const { floor } = ending.value;
     if (floor < before) throw new WrongAnswer(`the group was done up to job ${before}, and is up to ${floor} now`);
     this.#status = ending.value;
     if (floor <= KEPT_JOBS || floor === before) return;

@@ -245,7 +245,8 @@ class StreamsWorkload implements Workload {
     for (let isUpToDate = false; !isUpToDate && ending === 'done' && !this.#clients.signal.aborted; )
       ending = await this.#read(one, { worker, from: at, live: false }, (next, hasAll) => {
         this.#counts.caughtUp += next.position - at.position;
-        [at, isUpToDate] = [next, hasAll];
+        at = next;
+        isUpToDate = hasAll;
         if (hasAll) end(at.position);
       });
     if (ending === 'done') this.#clients.answered('read', startMillis);

@@ -46,7 +46,8 @@ export class ReplayJudge {
 
   /** The log was compacted before the replay had read it. */
   restored(index: number): void {
-    [this.entries.length, this.#forgottenIndex] = [0, index];
+    this.entries.length = 0;
+    this.#forgottenIndex = index;
     this.#advance(index);
   }
 

@@ -36,9 +36,16 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   const { target, random } = context;
   const { status: start } = await findLeader({ ...target.access, scribes: [], workers: target.workers });
   const callers = await Promise.all(Array.from({ length: CALLERS }, (_, number) => callerOf(target, number)));
-  const [clients, judge, copy, next] = [new Clients(context.observe), new ReplayJudge(), machine.copy(), machine.mix()];
+  const clients = new Clients(context.observe);
+  const judge = new ReplayJudge();
+  const copy = machine.copy();
+  const next = machine.mix();
   const counts = { returned: 0, refused: 0, invalid: 0, failed: 0, checks: 0, states: 0, replayed: 0 };
-  let [isCalling, calling, acknowledgedIndex, comparedIndex, checkMillis] = [true, CALLERS, 0, 0, 0];
+  let isCalling = true;
+  let calling = CALLERS;
+  let acknowledgedIndex = 0;
+  let comparedIndex = 0;
+  let checkMillis = 0;
 
   async function call(caller: (typeof callers)[number]): Promise<'done' | undefined> {
     if (!isCalling && calling-- > 0) return 'done';
@@ -78,7 +85,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   }
 
   async function replay(): Promise<void> {
-    const [scribes, startMillis] = [start.configuration.scribes.map(({ address }) => address), performance.now()];
+    const scribes = start.configuration.scribes.map(({ address }) => address);
+    const startMillis = performance.now();
     const where = { clusterId: start.clusterId, scribes, tls: target.tls };
     for await (const entry of committedCommands({ ...where, live: true, onSnapshot, signal: clients.signal })) {
       // A restart shows what is kept outside the snapshot. It comes ever more seldom, since a module is never freed.
@@ -104,7 +112,10 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       if (expected === undefined || (index > judge.index && expected !== digest)) continue;
       if (expected !== digest)
         throw new WrongAnswer(`not deterministic: after entry ${index}, a worker has another state than a replay`);
-      if (index > comparedIndex) [comparedIndex, counts.states] = [index, counts.states + 1];
+      if (index > comparedIndex) {
+        comparedIndex = index;
+        counts.states = counts.states + 1;
+      }
     }
   }
 

@@ -81,7 +81,8 @@ export class TypedJudge {
   }
 
   #fired({ timer: name, atMillis }: LoggedEvent): void {
-    const [timer, last] = [this.#pending.get(name), this.#lastFired];
+    const timer = this.#pending.get(name);
+    const last = this.#lastFired;
     if (timer === undefined) throw new WrongAnswer(`timer ${name} has fired, though it was not pending`);
     if (atMillis < timer.dueMillis) throw new WrongAnswer(`timer ${name} fired ${timer.dueMillis - atMillis} ms early`);
     if ((timer.dueMillis - last.dueMillis || timer.sequence - last.sequence) < 0)
@@ -93,7 +94,8 @@ export class TypedJudge {
   }
 
   #compare(call: string): void {
-    const [answer, sequence] = [this.#answers.get(call), this.#logged.get(call)];
+    const answer = this.#answers.get(call);
+    const sequence = this.#logged.get(call);
     if (answer !== undefined && sequence !== undefined && answer !== sequence)
       throw new WrongAnswer(`call ${call}: answered ${answer}, but it is event ${sequence}`);
   }

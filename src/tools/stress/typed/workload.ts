@@ -81,7 +81,8 @@ class TypedWorkload implements Workload {
 
   /** No call brings the time into the log any more, so the last timers depend on the leader. */
   async finish(): Promise<void> {
-    const [clients, judge] = [this.#clients, this.#judge];
+    const clients = this.#clients;
+    const judge = this.#judge;
     this.#isCalling = false;
     await clients.until('all calls to be answered', () => this.#callers === 0);
     await clients
@@ -146,7 +147,8 @@ class TypedWorkload implements Workload {
     let make: KeyedCall['make'] = ({ commands }) => commands.cancel({ call: key, timer: earlier }, options);
     if (random.chance(0.8)) {
       const timer = random.chance(0.1) ? earlier : `t${number}`;
-      const [millis, refuses] = [random.integer(0, random.pick(DELAYS_MILLIS) + 1), random.chance(0.1)];
+      const millis = random.integer(0, random.pick(DELAYS_MILLIS) + 1);
+      const refuses = random.chance(0.1);
       if (refuses) this.#counts.refused += 1;
       make = ({ commands }) => commands.set({ call: key, timer, millis, refuses }, options);
     }

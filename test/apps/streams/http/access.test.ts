@@ -117,7 +117,8 @@ describe('off loopback', { concurrency: true }, () => {
   });
 
   test("it shows the worker's certificate, also a renewed one, and serves nothing plain", async (t) => {
-    const [first, second] = [await certify(), await certify()];
+    const first = await certify();
+    const second = await certify();
     const security = securityOf(first);
     const port = await openHttp(t, { host, security, tokens: withTokens().tokens }, handle);
     assert.equal(await overTls(port, first.bundle), 200);

@@ -140,7 +140,9 @@ for (const { library, transport, skip } of LIBRARIES)
 
     test('writes to a slow reader only as fast as it reads, and gets the last event to it', async (t) => {
       const count = 48;
-      let [written, received, lead] = [0, 0, 0];
+      let written = 0;
+      let received = 0;
+      let lead = 0;
       const port = await openHttp(t, { transport }, (it) =>
         flood(it, count, () => (lead = Math.max(lead, ++written - received / MIB))),
       );

@@ -49,7 +49,8 @@ test('calls that wait together are one entry, and each has its own outcome', asy
 
 test('mistakes do not compile, and in JavaScript they reject and change nothing', async () => {
   const { commands, queries, watch } = localShop();
-  const [invalid, bad] = [{ code: 'INVALID_INPUT' }, { code: 'BAD_OPTION' }];
+  const invalid = { code: 'INVALID_INPUT' };
+  const bad = { code: 'BAD_OPTION' };
   // @ts-expect-error: the input is missing
   await assert.rejects(commands.note(), invalid);
   // @ts-expect-error: it takes no input, and options come second

@@ -6,7 +6,8 @@ import { Client } from '../../../../src/node/client/client.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
 
-const [FIRST, SECOND] = [new URL('./shop.js', import.meta.url), new URL('./next/shop.js', import.meta.url)];
+const FIRST = new URL('./shop.js', import.meta.url);
+const SECOND = new URL('./next/shop.js', import.meta.url);
 
 test('watchers go through restarts of all workers and a deploy, never back, and end on the last answer', async (context) => {
   const cluster = await startCluster(context);

@@ -37,7 +37,8 @@ export class Running {
     this.machine = factory(undefined);
     if (from === undefined) return;
     this.machine.restore?.(Array.from(from.machine.snapshot?.() ?? [], (piece) => Uint8Array.from(piece)));
-    [this.nowMillis, this.#index] = [from.nowMillis, from.#index];
+    this.nowMillis = from.nowMillis;
+    this.#index = from.#index;
   }
 
   apply(command: Uint8Array): Uint8Array | undefined {

@@ -131,7 +131,8 @@ export async function runDifferential(options: RunOptions): Promise<Outcome> {
     return control;
   };
   try {
-    const [leader, follower] = [await start(), await start()];
+    const leader = await start();
+    const follower = await start();
     const capabilities = await capabilitiesOf(leader);
     const full = await policyOf(leader, capabilities, [options.without ?? '']);
     const policy = { ...full, guards: new Set([...full.guards].filter((guard) => guard !== options.without)) };

@@ -123,7 +123,8 @@ test('moving in and out', NEEDS_REDIS, (context) =>
     await populate(source.client, KEYS);
     const { redis } = (await roles(cluster)).follower;
     const moved = await RedisClient.connect(redis);
-    const [from, into] = [`redis://${source.address}`, `redis://${redis}`];
+    const from = `redis://${source.address}`;
+    const into = `redis://${redis}`;
     const scratch = (name: string): string => join(dirname(source.file), name);
     const importOf = (what: string, ...flags: readonly string[]) =>
       scriptorium('redis', 'import', what, '--destination', into, '--engine', REDIS_SERVER, ...flags);
@@ -159,7 +160,8 @@ test('moving in and out', NEEDS_REDIS, (context) =>
     });
 
     await context.test('a plain server loads the RDB of a backup, and a damaged backup gives none', async () => {
-      const [backup, out] = [scratch('backup'), scratch('out.rdb')];
+      const backup = scratch('backup');
+      const out = scratch('out.rdb');
       await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
       await scriptorium('snapshot', 'export', '--cluster', cluster.clusterFile, '--out', backup);
       assertEnded(await scriptorium('redis', 'export', backup, '--out', out), 0, /checking/);

@@ -83,7 +83,8 @@ async function passOverUseless(context: TestContext, { clusterId }: Cluster): Pr
 async function followLeader(context: TestContext, cluster: Cluster, [signal, stuck]: (typeof FAULTS)[number]) {
   for (const port of SENTINELS) await says(port, 'sentinels=3', 'info', 'sentinel');
   const { id } = await cluster.leader();
-  const [own, others] = [sentinelOf(id), SENTINELS.filter((port) => port !== sentinelOf(id))];
+  const own = sentinelOf(id);
+  const others = SENTINELS.filter((port) => port !== sentinelOf(id));
   const given = { first: [own, ...others], last: [...others, own], alone: [own] };
   const clients: Child[] = [];
   for (const [position, except] of Object.entries(stuck))

@@ -47,7 +47,9 @@ export async function startCluster(
 
 /** A running cluster whose history goes to a folder when the test says so, which decides where segments end. */
 export async function archivedCluster(context: TestContext, key: ArchiveKey | null = null) {
-  const [cluster, root, url] = [await newCluster(), temporaryDirectory(), temporaryDirectory()];
+  const cluster = await newCluster();
+  const root = temporaryDirectory();
+  const url = temporaryDirectory();
   await makeCluster(root, cluster, FORMAT);
   const running = await startCluster(context, cluster, root);
   const { where, worker } = running;

@@ -54,7 +54,8 @@ test('an export', async (context) => {
   });
 
   await context.test('holds nothing if it is interrupted, can be repeated, and is never overwritten', async () => {
-    const [url, keyFile] = [temporaryDirectory(), join(temporaryDirectory(), 'key')];
+    const url = temporaryDirectory();
+    const keyFile = join(temporaryDirectory(), 'key');
     await createKeyFile(keyFile);
     await assert.rejects(exportSnapshot(contacts, url, { progress: () => assert.fail('stopped') }), /stopped/);
     await assert.rejects(withArchive({ url }, restore), { code: 'BAD_OPTION' });

@@ -16,7 +16,9 @@ import { listingOf } from '../../archive/listing.ts';
 import { damage, FORMAT, filesOf, LIST, newCluster, startCluster } from './archived.ts';
 
 test('readers of a cluster that has dropped its log', async (context) => {
-  const [cluster, root, url] = [await newCluster(), temporaryDirectory(), temporaryDirectory()];
+  const cluster = await newCluster();
+  const root = temporaryDirectory();
+  const url = temporaryDirectory();
   await makeCluster(root, cluster, FORMAT);
   const { where, scribe, worker, write } = await startCluster(context, cluster, root, { archive: { url } });
   const archive = new Archive(openStore(url), cluster.clusterId);

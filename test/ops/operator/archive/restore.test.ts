@@ -121,7 +121,8 @@ test('restoring', async (context) => {
     const other = copy();
     const { root } = await restore(other);
     await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, f)], packs: [] });
-    const [cluster, directory] = [await readClusterFile(join(root, 'cluster.json')), temporaryDirectory()];
+    const cluster = await readClusterFile(join(root, 'cluster.json'));
+    const directory = temporaryDirectory();
     await restoreFromArchive(other, cluster, [{ scribeId: 'a', directory }], { format: FORMAT });
     const log = await logIn(directory);
     assert.deepEqual(log, await logIn(join(root, 'a')));
@@ -233,7 +234,8 @@ test('restoring', async (context) => {
   });
 
   await context.test('leaves nothing that a scribe starts on if it is killed halfway', async () => {
-    const [root, killed] = [temporaryDirectory(), temporaryDirectory()];
+    const root = temporaryDirectory();
+    const killed = temporaryDirectory();
     const progress = (step: string): void => {
       if (step === 'restoring the log') cpSync(join(root, 'a'), killed, { recursive: true });
     };

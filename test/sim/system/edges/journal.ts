@@ -12,7 +12,9 @@ import type { Process } from './process.ts';
 const SCRUB_MILLIS = 5000;
 const SPACE_MILLIS = 500;
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
-const [CONFIGURATION, BODY, PLAN] = [2, 6, 7];
+const CONFIGURATION = 2;
+const BODY = 6;
+const PLAN = 7;
 const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === BODY || bytes[5] === PLAN;
 
 interface Listeners {
@@ -255,7 +257,9 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     if (this.#isWriting || this.#pending.length === 0) return;
     this.#isWriting = true;
     const { schedule } = this.#owner.world;
-    const [count, ticket, begunAt] = [this.#pending.length, this.#ticket, schedule.now];
+    const count = this.#pending.length;
+    const ticket = this.#ticket;
+    const begunAt = schedule.now;
     void this.#access().then(() => {
       this.#persist(count);
       this.#isWriting = false;

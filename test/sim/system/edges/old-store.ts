@@ -136,7 +136,8 @@ export class OldStore implements Store {
   }
 
   #lastUpTo(folder: Folder, path: string): number {
-    let [low, high] = [0, folder.count];
+    let low = 0;
+    let high = folder.count;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if (this.#prefix + folder.key(middle) <= path) low = middle;

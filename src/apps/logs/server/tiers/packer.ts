@@ -257,7 +257,8 @@ export class Packer {
         from: sweep.next,
         enoughBytes: builder.freeBytes,
       };
-      const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
+      const start = systemClock.now();
+      const nowMillis = this.#host.loggedMillis();
       const plan = PLAN.decode(await this.#host.readHint(PLAN_QUERY.encode({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
       builder.add(plan);

@@ -65,7 +65,9 @@ export class Ledger {
   /** See `BuiltInStateMachine.packOpened`. Returns whether anything has changed. */
   openForBodies(id: number, index: number): boolean {
     if (id === this.#bodyPack) return false;
-    [this.#bodyPack, this.#bodyBytes, this.index] = [id, 0, index];
+    this.#bodyPack = id;
+    this.#bodyBytes = 0;
+    this.index = index;
     if (id !== 0) this.#opened(id);
     return true;
   }

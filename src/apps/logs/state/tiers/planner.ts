@@ -83,7 +83,8 @@ class Planner {
 
   /** Returns the number of records. */
   #flushRun({ log, id }: LogIdentity, { origins }: Records, firstIndex: number, parts: readonly Uint8Array[]): number {
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const part of parts) {
       count += countOf(part);
       bytes += part.length;
