@@ -2,7 +2,7 @@
  * The rules for imports in src/, as a configuration of dependency-cruiser. `npm run lint` applies them.
  * Imports of types and calls of `import()` count like any other import.
  *
- * docs/internals/code-map.md describes the layers; change both together. test/tidy/imports.test.ts shows that each rule can fail.
+ * docs/internals/code-map.md describes the layers; change both together. test/conventions/imports.test.ts shows that each rule can fail.
  */
 import { readFileSync } from 'node:fs';
 

@@ -17,7 +17,7 @@ const FILES = {
     'apps/resp',
     'node/scribe',
     'net/status',
-    'tidy',
+    'conventions',
     'tools/stress/linearizability',
     'transcripts',
     'wire',

@@ -17,7 +17,7 @@ export function faultsInTestNames(folders: readonly string[]): ReadonlySet<strin
   const found = new Set<string>();
   for (const folder of folders) {
     for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-      if (name.startsWith('tidy')) continue; // the tests that look for the numbers cover none
+      if (name.startsWith('conventions')) continue; // the tests that look for the numbers cover none
       for (const named of namesIn(join(folder, name)))
         for (const [number] of named.matchAll(/\b[A-Z]\d\d\b/g)) found.add(number);
     }

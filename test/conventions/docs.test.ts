@@ -142,7 +142,7 @@ const LISTED = listedCodes(join(ROOT, 'docs', 'internals', 'rules.md'));
 const filesIn = (...folders: readonly string[]): readonly string[] =>
   folders.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
-      .filter((name) => /\.(ts|cc|h|md|txt)$/.test(name) && name !== 'rules.md' && !name.startsWith('tidy'))
+      .filter((name) => /\.(ts|cc|h|md|txt)$/.test(name) && name !== 'rules.md' && !name.startsWith('conventions'))
       .map((name) => join(folder, name)),
   );
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
