@@ -54,13 +54,13 @@ export class DiceServer implements EngineServer {
     }
   }
 
-  /** The checkpoint comes behind all that was appended, so its hash must cover the throws that are not committed yet. */
-  async logCheckpoints(): Promise<void> {
+  /** The state hash comes behind all that was appended, so its hash must cover the throws that are not committed yet. */
+  async logStateHashes(): Promise<void> {
     const hash = hashOf([...this.throws, ...this.#uncommitted]);
-    if (this.log?.appendCheckpoint(this.#term, hash) === false) this.log.requestCheckpoints();
+    if (this.log?.appendStateHash(this.#term, hash) === false) this.log.requestStateHashes();
   }
 
-  async verifyCheckpoint(hash: Uint8Array): Promise<string | null> {
+  async verifyStateHash(hash: Uint8Array): Promise<string | null> {
     return hashOf(this.throws).equals(hash) ? null : 'its throws';
   }
 

@@ -1,6 +1,6 @@
 /**
  * A map with a million keys that survives a crash. Every change is appended to a log before it is applied. Now and then the
- * whole map is saved to a checkpoint, so that a restart reads the checkpoint and only the log after it.
+ * whole map is saved to a snapshot, so that a restart reads the snapshot and only the log after it.
  *
  * Run `node dist/examples/durable-map.js ./map` twice: the first run fills the map, and the second recovers it.
  */
@@ -8,7 +8,7 @@ import { DurableLog } from 'scriptorium/journal';
 
 const KEYS = 1_000_000;
 const PAIRS_PER_RECORD = 1000;
-const RECORDS_PER_CHECKPOINT = 400;
+const RECORDS_PER_SNAPSHOT = 400;
 
 type Pair = [key: string, value: number];
 
@@ -18,7 +18,7 @@ function encode(pairs: Pair[]): Uint8Array {
   return Buffer.from(JSON.stringify(pairs));
 }
 
-/** Records of the log and pieces of a checkpoint have the same format, so this applies both. */
+/** Records of the log and pieces of a snapshot have the same format, so this applies both. */
 function apply(bytes: Uint8Array): void {
   const pairs: Pair[] = JSON.parse(Buffer.from(bytes).toString());
   for (const [key, value] of pairs) {
@@ -33,14 +33,14 @@ function* inPieces(pairs: Pair[]): Generator<Uint8Array> {
 }
 
 async function recover(log: DurableLog): Promise<void> {
-  for await (const piece of log.checkpoint ?? []) {
+  for await (const piece of log.snapshot ?? []) {
     apply(piece);
   }
-  const fromCheckpoint = map.size;
+  const fromSnapshot = map.size;
   for await (const record of log.read()) {
     apply(record.bytes);
   }
-  console.log(`${fromCheckpoint} keys from the checkpoint, ${map.size - fromCheckpoint} from the log`);
+  console.log(`${fromSnapshot} keys from the snapshot, ${map.size - fromSnapshot} from the log`);
 }
 
 /** Resolves when the pairs are on the disk and in the map. */
@@ -48,10 +48,10 @@ async function set(log: DurableLog, pairs: Pair[]): Promise<void> {
   const bytes = encode(pairs);
   const index = await log.append(bytes);
   apply(bytes);
-  if (index % RECORDS_PER_CHECKPOINT === 0) {
-    // The checkpoint is written from a copy, so other writes may change the map meanwhile.
+  if (index % RECORDS_PER_SNAPSHOT === 0) {
+    // The snapshot is written from a copy, so other writes may change the map meanwhile.
     const copy = [...map];
-    await log.saveCheckpoint(index, inPieces(copy));
+    await log.saveSnapshot(index, inPieces(copy));
   }
 }
 

@@ -10,7 +10,7 @@ import { Client } from './node/client/client.ts';
 import type { OfferedCode } from './node/machine/code.ts';
 import { CodeLibrary } from './node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './ops/operator/control/members.ts';
-import { previewAt, swapCodeIf } from './ops/operator/control/swap.ts';
+import { dryRunAt, upgradeCodeIf } from './ops/operator/control/upgrade-code.ts';
 
 /** Options of `planRollback` and `rollBack`. */
 export interface RollbackOptions {
@@ -83,7 +83,7 @@ export async function planFor(
   const code = await oldCode(now, version, source);
   const { KEPT_QUERY, keptIn } = await typed();
   const { address } = await findLeader(contacts);
-  const { after, refusal } = await previewAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
+  const { after, refusal } = await dryRunAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
   const plan = after && keptIn(after).last;
   if (plan?.to === version) return { plan, isDone: false };
   throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
@@ -97,7 +97,7 @@ export async function carryOut(
   const now = await askLeader(contacts);
   if (now.last?.to === plan.to) return now.last;
   const consent = (await typed()).encodeConsent(plan);
-  await swapCodeIf(contacts, await oldCode(now, plan.to, source), consent).catch(explainMissing);
+  await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), consent).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
   const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;

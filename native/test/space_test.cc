@@ -183,15 +183,15 @@ TEST("votes are taken when no more batches may wait for the disk, and so is a ba
 TEST("S27: a journal that is opened on a full disk writes in the same way as on any other") {
   OpenOptions options = TinyOpen();
   options.write_mode = std::nullopt;
-  uint64_t trial = 0;
+  uint64_t probe_write = 0;
   for (int round = 0; round < 2; ++round) {
     FaultFileSystem disk(36);
     CHECK_OK(Journal::Format(disk, TinyFormat()));
     const uint64_t formatted = disk.operations();
-    if (trial > 0) disk.Plan(trial, Fault::kNoSpace);
+    if (probe_write > 0) disk.Plan(probe_write, Fault::kNoSpace);
     Recorder recorder;
     CHECK(Journal::Open(disk, options, recorder).value()->stats().write_mode == WriteMode::kRing);
-    for (trial = formatted + 1; disk.SiteOf(trial) != "durable write prepare.tmp";) ++trial;
+    for (probe_write = formatted + 1; disk.SiteOf(probe_write) != "durable write prepare.tmp";) ++probe_write;
   }
 }
 

@@ -32,10 +32,10 @@ export const ORIGIN: EntryId = { index: 0, term: 0 };
 export const FIRST_TERM: Term = 1;
 
 /**
- * `skip`: an operator's order that no state machine apply an earlier entry (R33). `swap`: an operator's order that another
+ * `skip`: an operator's order that no state machine apply an earlier entry (R33). `codeUpgrade`: an operator's order that another
  * module run the state machine from here on. `synthetic`: the load of a benchmark or a `ReplayNote`, which no state machine sees.
  */
-export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap' | 'synthetic' | BulkKind;
+export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
 
 /** Bulk batches hold what only scribes need. `body`: a part of a later command's body. `plan`: how to assemble a pack. */
 export type BulkKind = 'body' | 'plan';
@@ -58,18 +58,18 @@ export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind =
 /** Identifies the code of a state machine by the hash of its bundle, or by its version, as 32 hex digits. */
 export interface MachineCode {
   /**
-   * The file that a bundle was made of. It serves messages, and finding the file for `swap`; it is no part of the identity of the
+   * The file that a bundle was made of. It serves messages, and finding the file for `upgrade-code`; it is no part of the identity of the
    * state machine. An engine or a state machine of this package has its name here.
    */
   readonly file: string;
   /** 32 hex digits. */
   readonly hash: string;
-  /** If an operator has swapped it in: code that command lines may still name, and that is not to be deployed again. */
+  /** If an operator has upgraded to it: code that command lines may still name, and that is not to be deployed again. */
   readonly overrides?: readonly MachineCode[];
 }
 
 /** A change of the state machine's code, which all workers make at the same log entry. */
-export interface Swap {
+export interface CodeUpgrade {
   /** The code that applies the entries before it. */
   readonly from: MachineCode;
   /** The code that applies the entries after it. */
@@ -80,13 +80,13 @@ export interface Swap {
 
 /** What a leader logs so that whoever applies its entries again comes to its answers, or notices that it does not. */
 export type ReplayNote =
-  /** Every worker makes a checkpoint after this entry. The entries after it are answered by this version of Node.js. */
+  /** Every worker makes a state hash after this entry. The entries after it are answered by this version of Node.js. */
   | { readonly kind: 'mark'; readonly nodeMajor: number }
-  /** The leader's checkpoint at the mark in the entry `index`. */
-  | { readonly kind: 'checkpoint'; readonly index: Index; readonly results: number; readonly digest: string | null }
+  /** The leader's state hash at the mark in the entry `index`. */
+  | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /** Another version of Node.js takes over. The snapshot up to `index` is truer than what that has computed from the log. */
   | { readonly kind: 'snapshot'; readonly index: Index }
-  /** The checkpoint of an engine: hashes of some of its state after the entries before this one, in the engine's own format. */
+  /** The state hash of an engine: hashes of some of its state after the entries before this one, in the engine's own format. */
   | { readonly kind: 'engine'; readonly hashes: Uint8Array };
 
 /** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */
@@ -101,7 +101,7 @@ export interface RestoreMark {
 export const ANY_HASH = '0'.repeat(32);
 
 /** Whether an order says which state machine the log is for, before any command. */
-export const isNamingCommand = ({ from }: Swap): boolean => from.hash === ANY_HASH;
+export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
 /** How much memory a state needs: of its heap, or with the process and a snapshot's copy, of its container. */
 export interface MemoryUse {
@@ -140,8 +140,8 @@ export interface Batch {
   readonly configuration?: Configuration;
   /** In a batch of kind `skip`: index of the entry that is not to be applied. */
   readonly skipped?: Index;
-  /** Set in a batch of kind `swap`. */
-  readonly swap?: Swap;
+  /** Set in a batch of kind `codeUpgrade`. */
+  readonly codeUpgrade?: CodeUpgrade;
   /** Set in the no-op that is the last entry of a restore or a recovery. */
   readonly restored?: RestoreMark;
   /** Set in a synthetic batch that holds one. */

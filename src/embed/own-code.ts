@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { systemClock } from '../base/clock.ts';
 import type { NodeSettings, Servers } from './servers.ts';
 
-/** The trial of a large state takes longer, and the old code serves meanwhile. */
+/** The dry run of a large state takes longer, and the old code serves meanwhile. */
 const MAX_WAIT_MILLIS = 30_000;
 
 /** Among several nodes, a deploy waits for the others to be restarted. Ask before the servers make the directory. */

@@ -4,8 +4,8 @@ import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { syncFolderIfSupported } from './blobs/new-file.ts';
-import { CheckpointHeadroom } from './checkpoint-headroom.ts';
-import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './checkpoints.ts';
+import { SnapshotHeadroom } from './snapshot-headroom.ts';
+import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
@@ -54,14 +54,14 @@ export class DurableLog extends Sublog {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #headroom: CheckpointHeadroom;
+  readonly #headroom: SnapshotHeadroom;
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
   private constructor(
     journal: Journal,
     commit: TickCommit,
-    headroom: CheckpointHeadroom,
+    headroom: SnapshotHeadroom,
     sublogs: Map<number, Sublog>,
   ) {
     const logLimit = new LogCountLimit(journal.sublogs());
@@ -102,7 +102,7 @@ export class DurableLog extends Sublog {
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     const hidden = journal.sublogs().filter(isHidden);
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
-    const headroom = new CheckpointHeadroom(journal, options.directory);
+    const headroom = new SnapshotHeadroom(journal, options.directory);
     if (hidden.length > 0) await headroom.resume();
     return new DurableLog(journal, commit, headroom, sublogs);
   }
@@ -121,7 +121,7 @@ export class DurableLog extends Sublog {
 
   /**
    * The log with this number, from 0 to 2^52 - 1. Its first append creates it. An emptied log still counts towards the limit
-   * of 65,536, so reuse emptied logs. A log with a checkpoint counts twice.
+   * of 65,536, so reuse emptied logs. A log with a snapshot counts twice.
    * @example await log.sublog(7).append(Buffer.from('order 1'));
    * @throws BAD_OPTION.
    */

@@ -3,7 +3,7 @@
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import { ScriptoriumError } from '../base/errors.ts';
-import { asUserSees, checkpointSublog, isHidden, storedCheckpoint, visibleLogs } from './checkpoints.ts';
+import { asUserSees, snapshotSublog, isHidden, storedSnapshot, visibleLogs } from './log-snapshots.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -53,15 +53,15 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
   const byNumber = new Map(logs.map((log) => [log.sublog, log]));
   return visibleLogs([...byNumber.keys()]).map((sublog) => {
     const { logStart = NO_ENTRY, tail = NO_ENTRY, bytes = 0 } = byNumber.get(sublog) ?? {};
-    const hidden = byNumber.get(checkpointSublog(sublog));
-    const checkpoint = hidden && storedCheckpoint(hidden);
-    return { sublog, logStart, tail, bytes, ...(checkpoint && { checkpointBytes: checkpoint.bytes }) };
+    const hidden = byNumber.get(snapshotSublog(sublog));
+    const snapshot = hidden && storedSnapshot(hidden);
+    return { sublog, logStart, tail, bytes, ...(snapshot && { snapshotBytes: snapshot.bytes }) };
   });
 }
 
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A checkpoint is also lost if all its pieces stay, and only the value that made it valid goes.
+  // A snapshot is also lost if all its pieces stay, and only the value that made it valid goes.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));

@@ -1,8 +1,8 @@
-/** Reads one log: by index, forwards, backwards, and its checkpoint. */
+/** Reads one log: by index, forwards, backwards, and its snapshot. */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
 import { BatchCursor } from '../wire/batch/batch.ts';
-import { checkpointSublog, type StoredCheckpoint } from './checkpoints.ts';
+import { snapshotSublog, type StoredSnapshot } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 
 /** Options of `read`. */
@@ -33,11 +33,11 @@ export interface LogEntry {
 }
 
 /**
- * What `saveCheckpoint` has stored. Iterate over it for its pieces, each checked before it is yielded. That throws CORRUPT,
- * IO_ERROR, CLOSED, or RANGE_GONE if a newer checkpoint has replaced this one.
+ * What `saveSnapshot` has stored. Iterate over it for its pieces, each checked before it is yielded. That throws CORRUPT,
+ * IO_ERROR, CLOSED, or RANGE_GONE if a newer snapshot has replaced this one.
  */
-export interface Checkpoint extends AsyncIterable<Uint8Array> {
-  /** The last entry that it stands for. Read on `from` the next: if a newer checkpoint has dropped that, you are told. */
+export interface LogSnapshot extends AsyncIterable<Uint8Array> {
+  /** The last entry that it stands for. Read on `from` the next: if a newer snapshot has dropped that, you are told. */
   readonly index: number;
   /** Size of all pieces together. */
   readonly byteLength: number;
@@ -121,15 +121,15 @@ async function* readBackwards(
   }
 }
 
-async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredCheckpoint): AsyncGenerator<Uint8Array> {
+async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnapshot): AsyncGenerator<Uint8Array> {
   const explain = (cause: unknown): never => {
     if (!isScriptoriumError(cause)) throw cause;
-    const why = log.checkpoint?.firstPiece === firstPiece ? cause.message : 'a newer one has replaced it';
-    throw new ScriptoriumError(cause.code, `the checkpoint of log ${log.sublog} cannot be read: ${why}`, { cause });
+    const why = log.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer one has replaced it';
+    throw new ScriptoriumError(cause.code, `the snapshot of log ${log.sublog} cannot be read: ${why}`, { cause });
   };
   for (let next = firstPiece; next <= lastPiece; ) {
-    // One batch at a time, so that no read reaches into an unfinished checkpoint, which may go at any time.
-    const cursor = new BatchCursor(await log.source.read(checkpointSublog(log.sublog), next, 0).catch(explain));
+    // One batch at a time, so that no read reaches into an unfinished snapshot, which may go at any time.
+    const cursor = new BatchCursor(await log.source.read(snapshotSublog(log.sublog), next, 0).catch(explain));
     for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield bytes;
     next = cursor.index + 1;
   }
@@ -154,15 +154,15 @@ export class LogReader {
     return this.#log.lastIndex;
   }
 
-  /** A copy of the last durable value, or null. Truncations and checkpoints leave it as it is. */
+  /** A copy of the last durable value, or null. Truncations and snapshots leave it as it is. */
   get value(): Uint8Array | null {
     return this.#log.value?.length ? Buffer.from(this.#log.value) : null;
   }
 
-  /** The newest complete checkpoint, or null. */
-  get checkpoint(): Checkpoint | null {
+  /** The newest complete snapshot, or null. */
+  get snapshot(): LogSnapshot | null {
     const log = this.#log;
-    const stored = log.checkpoint;
+    const stored = log.snapshot;
     if (stored === null) return null;
     return {
       index: log.firstIndex - 1,

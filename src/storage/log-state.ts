@@ -1,6 +1,6 @@
 /** What the readers of one log see of it, and how they learn that its tail was cut. */
 import { ScriptoriumError } from '../base/errors.ts';
-import { checkpointSublog, type StoredCheckpoint, storedCheckpoint } from './checkpoints.ts';
+import { snapshotSublog, type StoredSnapshot, storedSnapshot } from './log-snapshots.ts';
 import type { Journal, SublogState } from './journal.ts';
 
 /** Where a log is read from: an open journal, or a view of a directory. */
@@ -21,7 +21,7 @@ export class LogState {
   lastIndex: number;
   value: Uint8Array | null;
   newestCut: TailCut = { from: 0, next: null };
-  #checkpoint: StoredCheckpoint | null | undefined;
+  #snapshot: StoredSnapshot | null | undefined;
 
   constructor(source: LogSource, sublog: number) {
     const { logStart, tail, value = null } = source.sublog(sublog);
@@ -32,14 +32,14 @@ export class LogState {
     this.value = value;
   }
 
-  get checkpoint(): StoredCheckpoint | null {
-    if (this.#checkpoint === undefined)
-      this.#checkpoint = storedCheckpoint(this.source.sublog(checkpointSublog(this.sublog)));
-    return this.#checkpoint;
+  get snapshot(): StoredSnapshot | null {
+    if (this.#snapshot === undefined)
+      this.#snapshot = storedSnapshot(this.source.sublog(snapshotSublog(this.sublog)));
+    return this.#snapshot;
   }
 
-  set checkpoint(checkpoint: StoredCheckpoint) {
-    this.#checkpoint = checkpoint;
+  set snapshot(snapshot: StoredSnapshot) {
+    this.#snapshot = snapshot;
   }
 
   cut(from: number): void {

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';
-import { LOG_NUMBER, visibleLogs } from './checkpoints.ts';
+import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { promising } from './journal-errors.ts';
 import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
 import { LogReader } from './log-reader.ts';

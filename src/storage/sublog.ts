@@ -6,15 +6,15 @@ import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import type { CheckpointHeadroom } from './checkpoint-headroom.ts';
+import type { SnapshotHeadroom } from './snapshot-headroom.ts';
 import {
-  checkpointSublog,
+  snapshotSublog,
   dropThrough,
   dropUnfinished,
-  type StoredCheckpoint,
+  type StoredSnapshot,
   switchTo,
   writePieces,
-} from './checkpoints.ts';
+} from './log-snapshots.ts';
 import type { Journal } from './journal.ts';
 import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
 import { CutWatch, LogState } from './log-state.ts';
@@ -41,8 +41,8 @@ export interface AppendOptions extends ValueOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Options of `saveCheckpoint`. */
-export interface CheckpointOptions {
+/** Options of `saveSnapshot`. */
+export interface SnapshotOptions {
   /**
    * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the log goes on after
    * that index. No append may be under way, or be made meanwhile.
@@ -73,7 +73,7 @@ const PIECES = rule(
 );
 const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
 const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
-const checkCheckpointOptions = optionsCheck<CheckpointOptions>({ skipAhead: BOOLEAN });
+const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ skipAhead: BOOLEAN });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
 
@@ -96,7 +96,7 @@ export class LogCountLimit {
     if (this.#taken.size >= MAX_LOGS && !this.#taken.has(sublog)) {
       throw new ScriptoriumError(
         'TOO_MANY_LOGS',
-        `the directory has ${MAX_LOGS} logs and checkpoints; append to a log that was emptied, or use another directory`,
+        `the directory has ${MAX_LOGS} logs and snapshots; append to a log that was emptied, or use another directory`,
       );
     }
     this.#taken.add(sublog);
@@ -145,14 +145,14 @@ export class Sublog extends LogReader {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #headroom: CheckpointHeadroom;
+  readonly #headroom: SnapshotHeadroom;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /** For each cut that is not durable yet, oldest first: the last index that it and all later cuts have left. */
   readonly #keptByCuts: number[] = [];
   #durableFirstIndex: number;
   #placed = false;
-  #isSavingCheckpoint = false;
+  #isSavingSnapshot = false;
 
   /** @internal */
   constructor(
@@ -160,7 +160,7 @@ export class Sublog extends LogReader {
     journal: Journal,
     commit: TickCommit,
     logLimit: LogCountLimit,
-    headroom: CheckpointHeadroom,
+    headroom: SnapshotHeadroom,
   ) {
     const log = new LogState(journal, sublog);
     super(log);
@@ -274,7 +274,7 @@ export class Sublog extends LogReader {
   /**
    * Drops the entries up to and including `index`, and resolves when that is durable. Frees whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
-   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's checkpoint;
+   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's snapshot;
    * NO_SPACE, JOURNAL_FAILED, CLOSED.
    */
   async truncatePrefix(index: number): Promise<void> {
@@ -283,8 +283,8 @@ export class Sublog extends LogReader {
     if (index > log.lastIndex) throw beyondTail(index, log.lastIndex);
     if (this.#commit.refusal !== null) throw this.#commit.refusal;
     if (index < this.#durableFirstIndex) return;
-    if (index >= log.firstIndex && log.checkpoint !== null) {
-      const message = `the checkpoint needs the entries from ${log.firstIndex} on; drop them with saveCheckpoint`;
+    if (index >= log.firstIndex && log.snapshot !== null) {
+      const message = `the snapshot needs the entries from ${log.firstIndex} on; drop them with saveSnapshot`;
       throw new ScriptoriumError('BAD_OPTION', message);
     }
     await this.#dropThrough(Math.max(index, log.firstIndex - 1));
@@ -320,28 +320,28 @@ export class Sublog extends LogReader {
 
   /**
    * Streams `pieces`, the state after the entry `index`, to the disk while appends go on. Then it replaces the former
-   * checkpoint and drops the entries through `index` in one atomic step, and resolves when that is durable. The pieces are read
+   * snapshot and drops the entries through `index` in one atomic step, and resolves when that is durable. The pieces are read
    * back as they were given, but one above 1 MiB in parts.
-   * @example await log.saveCheckpoint(log.lastIndex, [Buffer.from('3 orders')]);
+   * @example await log.saveSnapshot(log.lastIndex, [Buffer.from('3 orders')]);
    * @throws What `pieces` throws; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if that entry is cut off or the next
    * one dropped; OVERLOADED while this log saves another; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  async saveCheckpoint(
+  async saveSnapshot(
     index: number,
     pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-    options: CheckpointOptions = {},
+    options: SnapshotOptions = {},
   ): Promise<void> {
     checkArgument('index', index, LAST_DROPPED);
     checkArgument('pieces', pieces, PIECES);
-    checkCheckpointOptions(options);
-    if (this.#isSavingCheckpoint)
-      throw new ScriptoriumError('OVERLOADED', 'this log is saving another checkpoint; await that first');
-    const hidden = checkpointSublog(this.#log.sublog);
-    const check = this.#checkpointCheck(index, options);
+    checkSnapshotOptions(options);
+    if (this.#isSavingSnapshot)
+      throw new ScriptoriumError('OVERLOADED', 'this log is saving another snapshot; await that first');
+    const hidden = snapshotSublog(this.#log.sublog);
+    const check = this.#snapshotCheck(index, options);
     check();
     this.#takePlace();
     this.#logLimit.take(hidden);
-    this.#isSavingCheckpoint = true;
+    this.#isSavingSnapshot = true;
     try {
       const stored = await writePieces(
         hidden,
@@ -361,12 +361,12 @@ export class Sublog extends LogReader {
         this.#journal.reclaim();
       throw error;
     } finally {
-      this.#isSavingCheckpoint = false;
+      this.#isSavingSnapshot = false;
     }
   }
 
-  /** Returns a function that throws unless a checkpoint that begins now may still stand for the entries through `index`. */
-  #checkpointCheck(index: number, { skipAhead = false }: CheckpointOptions): () => void {
+  /** Returns a function that throws unless a snapshot that begins now may still stand for the entries through `index`. */
+  #snapshotCheck(index: number, { skipAhead = false }: SnapshotOptions): () => void {
     const log = this.#log;
     const { lastIndex } = log;
     const cuts = new CutWatch(log);
@@ -375,19 +375,19 @@ export class Sublog extends LogReader {
       const maySkip = skipAhead && this.#appender.nextIndex === lastIndex + 1;
       if (index > lastIndex && !maySkip) throw beyondTail(index, lastIndex);
       if (index >= log.firstIndex - 1) return;
-      const message = `a checkpoint at ${index} would leave a gap: the log begins with ${log.firstIndex}`;
+      const message = `a snapshot at ${index} would leave a gap: the log begins with ${log.firstIndex}`;
       throw new ScriptoriumError('RANGE_GONE', message);
     };
   }
 
-  #dropThrough(index: number, checkpoint?: StoredCheckpoint): Promise<void> {
+  #dropThrough(index: number, snapshot?: StoredSnapshot): Promise<void> {
     const log = this.#log;
     const changes = [dropThrough(log.sublog, index)];
-    if (checkpoint !== undefined) changes.push(switchTo(checkpointSublog(log.sublog), checkpoint));
+    if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot));
     const durable = this.#commit.apply(changes, () => {
       this.#durableFirstIndex = index + 1;
     });
-    if (checkpoint !== undefined) log.checkpoint = checkpoint;
+    if (snapshot !== undefined) log.snapshot = snapshot;
     log.firstIndex = index + 1;
     if (index > log.lastIndex) {
       log.lastIndex = index;
@@ -433,7 +433,7 @@ export class Sublog extends LogReader {
   }
 }
 
-/** Frees the space of an unfinished checkpoint. If the journal cannot do that now, the next checkpoint or opening does. */
+/** Frees the space of an unfinished snapshot. If the journal cannot do that now, the next snapshot or opening does. */
 export async function discardUnfinished(journal: Journal, commit: TickCommit, hidden: number): Promise<void> {
   try {
     const change = dropUnfinished(hidden, journal.sublog(hidden));

@@ -115,18 +115,18 @@ const SETTINGS: Codec<Settings> = struct({
   blocksInFlight: unlessZero(u32),
 });
 
-/** `try`: on a copy of the state, and only on the worker that is asked. `replay`: see `Swap.replays`. */
-export const SWAP_STEPS = ['order', 'try', 'replay'] as const;
-export type SwapStep = (typeof SWAP_STEPS)[number];
+/** `try`: on a copy of the state, and only on the worker that is asked. `replay`: see `CodeUpgrade.replays`. */
+export const CODE_UPGRADE_STEPS = ['order', 'try', 'replay'] as const;
+export type CodeUpgradeStep = (typeof CODE_UPGRADE_STEPS)[number];
 
-export const MAX_PREVIEW_BYTES = 3 * 1024 * 1024;
-/** What a copy of the state has answered with the old code and the new, if it came so far, and why the trial has refused. */
-const SWAP_PREVIEW = struct({
-  before: nullable(bytes(u32, MAX_PREVIEW_BYTES)),
-  after: nullable(bytes(u32, MAX_PREVIEW_BYTES)),
+export const MAX_DRY_RUN_ANSWER_BYTES = 3 * 1024 * 1024;
+/** What a copy of the state has answered with the old code and the new, if it came so far, and why the dry run has refused. */
+const DRY_RUN_RESULT = struct({
+  before: nullable(bytes(u32, MAX_DRY_RUN_ANSWER_BYTES)),
+  after: nullable(bytes(u32, MAX_DRY_RUN_ANSWER_BYTES)),
   refusal: nullable(prose(MAX_MESSAGE_BYTES)),
 });
-export type SwapPreview = ValueOf<typeof SWAP_PREVIEW>;
+export type DryRunResult = ValueOf<typeof DRY_RUN_RESULT>;
 
 export const PADDING_BYTES = 256 * 1024;
 
@@ -155,12 +155,12 @@ const CALLS = {
   /** Have all workers skip a log entry that ends their state machines. */
   skip: struct({ index: u64 }),
   /** Replace the state machine by the one in this module, on all workers. */
-  swap: struct({
-    step: choice(SWAP_STEPS),
+  codeUpgrade: struct({
+    step: choice(CODE_UPGRADE_STEPS),
     code: MACHINE_CODE,
     /**
      * Makes `try` a dry run, which stores nothing: the reply has the answers of the copy to this query. An `order` is refused if the
-     * new code throws at it on the last state; it takes the place of the runtime's `trialQuery`.
+     * new code throws at it on the last state; it takes the place of the runtime's `dryRunQuery`.
      */
     query: trailing(bytes(u32), undefined),
     /** The settings that the hash of `code` covers, as JSON. They need a `query` before them; an empty one then means none. */
@@ -208,7 +208,7 @@ const ANSWERS = {
   /** The order to skip is committed. */
   skipped: struct({}),
   /** The new state machine has taken over the state, or its copy. */
-  swapped: struct({ preview: trailing(SWAP_PREVIEW, undefined) }),
+  codeUpgraded: struct({ dryRunResult: trailing(DRY_RUN_RESULT, undefined) }),
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...BLOB_ANSWERS,
 };

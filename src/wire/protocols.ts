@@ -27,8 +27,8 @@ export const SINCE: {
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
   readonly restoreMarks: number;
-  /** Also of the settings in a swap, which always follow a query. */
-  readonly previews: number;
+  /** Also of the settings in a code upgrade, which always follow a query. */
+  readonly dryRunQueries: number;
   /** Of a bundle with settings. An older worker finds its hash wrong, and does not run it. */
   readonly machineSettings: number;
 } = {
@@ -37,7 +37,7 @@ export const SINCE: {
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
   restoreMarks: 19,
-  previews: 19,
+  dryRunQueries: 19,
   machineSettings: 19,
 };
 
@@ -53,8 +53,8 @@ export function protocolOf(message: Message | ClientRequest | ClientReply): numb
       SINCE.frames[message.kind] ?? PROTOCOL_MIN,
       (message.kind === 'changeMembers' && SINCE.changes[message.change.kind]) || PROTOCOL_MIN,
       (message.kind === 'failure' && SINCE.errors[message.code]) || PROTOCOL_MIN,
-      message.kind === 'swap' && message.query !== undefined ? SINCE.previews : PROTOCOL_MIN,
-      'preview' in message && message.preview !== undefined ? SINCE.previews : PROTOCOL_MIN,
+      message.kind === 'codeUpgrade' && message.query !== undefined ? SINCE.dryRunQueries : PROTOCOL_MIN,
+      'dryRunResult' in message && message.dryRunResult !== undefined ? SINCE.dryRunQueries : PROTOCOL_MIN,
       'batches' in message && message.batches.some(({ restored }) => restored) ? SINCE.restoreMarks : PROTOCOL_MIN,
     ),
   );

@@ -15,7 +15,7 @@ export const MAX_BLOCK_REQUESTS = 32;
 export interface Snapshot extends SnapshotBase {
   /** Name of the state machine that made it, as in `status`. */
   readonly machine: string;
-  /** The module that made it, if the log names one. Only this one may go on. Null if state machines were never swapped. */
+  /** The module that made it, if the log names one. Only this one may go on. Null if the code was never upgraded. */
   readonly code: MachineCode | null;
   /** Number of blocks, each of at most SNAPSHOT_BLOCK_BYTES. */
   readonly blocks: number;

@@ -354,13 +354,13 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
     for (let version = 1; version <= 40; version++) {
       save('texts/label.ts', label(`save ${version}`));
       await client.propose(Buffer.from('count'));
-      await new Promise((resolve) => setTimeout(resolve, 10)); // so that saves fall into a swap
+      await new Promise((resolve) => setTimeout(resolve, 10)); // so that saves fall into a code upgrade
     }
     do await says(TAKEN);
     while ((await answer()) !== 'save 40 41');
   });
 
-  test('after a restart, runs what is on the disk, though a swap has replaced that code before', async () => {
+  test('after a restart, runs what is on the disk, though a code upgrade has replaced that code before', async () => {
     await stopDev();
     save('counter.ts', counter('./label.js'));
     save('label.ts', label('first'));

@@ -37,7 +37,7 @@ test('M08: replay finds where new code answers an old log differently, from a ru
     assert.equal(same.code, 0, same.stderr);
     const { thrown, firstThrown, firstDifference } = JSON.parse(same.stdout);
     assert.deepEqual([thrown, firstDifference], [1, null]);
-    assert.ok(indexes[0]! < firstThrown.index && firstThrown.index < indexes[2]!); // a checkpoint may lie between
+    assert.ok(indexes[0]! < firstThrown.index && firstThrown.index < indexes[2]!); // a state hash may lie between
 
     await cluster.process('a').stop();
     const different = await replay(other, '--baseline', COUNTER, '--dir', join(cluster.directory, 'a'));

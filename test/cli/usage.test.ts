@@ -28,7 +28,7 @@ describe('usage', () => {
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
       'Run: dev node build init scribe worker fleet Data: call state log timers Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
-        'Change: members snapshot archive redis certificate token replay swap rollback Rescue: repair skip release unsafe-recover',
+        'Change: members snapshot archive redis certificate token replay upgrade-code rollback Rescue: repair skip release unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
   });

@@ -1,7 +1,7 @@
 /**
  * Appends to the log given to it, first small entries one after the other and then from several callers, and puts each index it
  * was told, with how its entry begins, among the marks the moment it is told. Ends when so many were acknowledged.
- * Beside the callers, log 2 goes through values, cuts and checkpoints, and each step is marked too. These soon fill the small
+ * Beside the callers, log 2 goes through values, cuts and snapshots, and each step is marked too. These soon fill the small
  * first segment, so that cuts also meet reserved space and zeros on their way.
  *
  *   node cut-writer.js DIRECTORY MARKS ENTRIES

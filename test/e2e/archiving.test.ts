@@ -148,7 +148,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   let index = 0;
   const url = await archiveOf({ ...SMALL, tls: true, machine: writeTill(1) }, async (cluster) => {
     await buy(cluster);
-    await operate(cluster, 'swap', '--machine', writeTill(10)(cluster.machineDirectory));
+    await operate(cluster, 'upgrade-code', '--machine', writeTill(10)(cluster.machineDirectory));
     ({ index } = await buy(cluster));
     await buy(cluster);
   });

@@ -7,7 +7,7 @@ import { Client } from '../../src/node/client/client.ts';
 import { bundleModule } from '../../src/node/machine/bundle.ts';
 import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { exportSnapshot } from '../../src/ops/operator/archive/export.ts';
-import { swapMachine } from '../../src/ops/operator/control/swap.ts';
+import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { budget } from '../harness/tier.ts';
 import { buy, deployed, LONG, release, SAVING, startCluster, text } from '../node/worker/releases.ts';
@@ -77,26 +77,26 @@ for (const saving of ['none', 'lossy'] as const)
     await buy(await cluster.start(0, release(10, SAVING[saving])));
     const other = release(1);
     let worker = await cluster.start(0, other);
-    assert.match(await refusalOf(worker), /cannot pass on its state.*swap --replay/);
-    await assert.rejects(swapMachine(cluster.contacts, fileURLToPath(other), true), { outcome: 'not-executed' });
+    assert.match(await refusalOf(worker), /cannot pass on its state.*upgrade-code --replay/);
+    await assert.rejects(upgradeMachine(cluster.contacts, fileURLToPath(other), true), { outcome: 'not-executed' });
     assert.equal(await buy(worker), '20');
 
     const corrected = release(10);
     worker = await cluster.start(0, corrected);
     await worker.read(NOTHING, LONG);
-    await swapMachine(cluster.contacts, fileURLToPath(corrected), true);
+    await upgradeMachine(cluster.contacts, fileURLToPath(corrected), true);
     await deployed(worker);
     assert.equal(await buy(worker), '30');
     assert.equal(await buy(await cluster.start(0, corrected)), '40');
   });
 
-test('a swap outlasts the command lines from before it, until they have caught up', async (context) => {
+test('a code upgrade outlasts the command lines from before it, until they have caught up', async (context) => {
   const cluster = await startCluster(context);
   const first = release(10);
   await buy(await cluster.start(0, first));
   const second = new URL('till-2.mjs', first);
   copyFileSync(release(10, `${SAVING.sound}, release: 2`), second);
-  await swapMachine(cluster.contacts, fileURLToPath(second));
+  await upgradeMachine(cluster.contacts, fileURLToPath(second));
   const restarted = await cluster.start(0, first);
   assert.equal(await buy(restarted), '20');
   const { code, deploy } = restarted.status();

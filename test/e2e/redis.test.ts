@@ -55,8 +55,8 @@ test('redis-cli writes on a learner and reads on the leader what it wrote', {
     assert.match(await cli(leader, 'incr', 'color'), /^ERR value is not an integer or out of range/);
     assert.match(await cli(leader, 'info', 'replication'), /role:master/);
     assert.match(await cli(learner, 'info', 'replication'), /role:master[\s\S]*scriptorium_role:learner/);
-    const swap = ['swap', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
-    await assertRefused(swap, { exit: 2, code: 'BAD_OPTION', reason: /cannot be replaced/ });
+    const upgradeCode = ['upgrade-code', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
+    await assertRefused(upgradeCode, { exit: 2, code: 'BAD_OPTION', reason: /cannot be replaced/ });
   });
 });
 

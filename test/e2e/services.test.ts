@@ -11,7 +11,7 @@ import type { WorkerNode } from '../../src/index.ts';
 import { Client } from '../../src/index.ts';
 import type { PackStore } from '../../src/net/rpc/packs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
-import { swapMachine } from '../../src/ops/operator/control/swap.ts';
+import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
 import { figuresOf, type ServiceFactory } from '../../src/service.ts';
@@ -25,7 +25,7 @@ import { buy, LONG, release, SAVING, text } from '../node/worker/releases.ts';
 
 const NOTHING = new Uint8Array(0);
 
-test('code that requires a service which the worker lacks neither starts nor passes a trial', async (context) => {
+test('code that requires a service which the worker lacks neither starts nor passes a dry run', async (context) => {
   const rig = await startRig(context);
   const needy = release(2, `${SAVING.sound}, requiredServices: ['mail']`);
   const refusal = { message: /requires the service mail, which this worker lacks/, outcome: 'not-executed' };
@@ -38,7 +38,7 @@ test('code that requires a service which the worker lacks neither starts nor pas
   const worker = await rig.startWorker('w', { machine });
   assert.equal(await buy(worker), '1');
   const contacts = { ...rig.contacts, workers: [worker.address] };
-  await assert.rejects(swapMachine(contacts, beside), { ...refusal, code: 'CODE_MISSING' });
+  await assert.rejects(upgradeMachine(contacts, beside), { ...refusal, code: 'CODE_MISSING' });
   assert.deepEqual([await buy(worker), worker.metrics.restarts], ['2', 0]);
 });
 

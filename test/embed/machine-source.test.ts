@@ -206,7 +206,7 @@ test('code in the log that exports two machines still runs its default export', 
   const host = await MachineHost.start({ module: at('shop.mjs') });
   host.library.fetch = async (code) => (await logged.programOf(code)) as Bundle;
   const [answer] = await host
-    .swap(namingCommand('old.mjs', logged.own), 2)
+    .upgradeCode(namingCommand('old.mjs', logged.own), 2)
     .then(() => host.read([bytesOf(TYPED_QUERY.query, 'price')]))
     .finally(() => host.stop());
   assert.equal(seen(answer as Uint8Array)[1], 1);

@@ -74,7 +74,7 @@ export class Search {
   readonly #state: Int32Array;
   readonly #next: Int32Array;
   readonly #canonical: Int32Array;
-  readonly #trial: Int32Array;
+  readonly #candidate: Int32Array;
   steps = 0;
 
   /** `joined`: what was said in states with equal bodies counts as said in all of them (joined.ts). */
@@ -90,7 +90,7 @@ export class Search {
     this.#state = new Int32Array(2 * this.#slots);
     this.#next = new Int32Array(2 * this.#slots);
     this.#canonical = new Int32Array(2 * this.#slots);
-    this.#trial = new Int32Array(2 * this.#slots);
+    this.#candidate = new Int32Array(2 * this.#slots);
   }
 
   run(start: readonly number[], limits: Limits): Found {
@@ -271,11 +271,11 @@ export class Search {
   #canonicalise(): void {
     this.#canonical.set(this.#next);
     for (let exchange = 1; exchange < this.#sources.length; exchange++) {
-      if (this.#isLess(exchange)) this.#canonical.set(this.#trial);
+      if (this.#isLess(exchange)) this.#canonical.set(this.#candidate);
     }
   }
 
-  /** Whether what this exchange makes of it, then in `#trial`, is less than the least so far. */
+  /** Whether what this exchange makes of it, then in `#candidate`, is less than the least so far. */
   #isLess(exchange: number): boolean {
     const { bodies, said } = this.#table;
     const sources = this.#sources[exchange] as readonly number[];
@@ -288,7 +288,7 @@ export class Search {
           : said.renamed(this.#next[slots + (sources[column - slots] as number)] as number, exchange);
       if (order === 0) order = value - (this.#canonical[column] as number);
       if (order > 0) return false;
-      this.#trial[column] = value;
+      this.#candidate[column] = value;
     }
     return order < 0;
   }

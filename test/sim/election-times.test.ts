@@ -6,13 +6,13 @@ import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
 
-const TRIALS = budget(150, 1000);
+const RUNS = budget(150, 1000);
 /** A request to all and their answers. */
 const BROADCAST_MILLIS = 15;
 
 describe('election times', () => {
   const medians = MANNERS.map((manner) => {
-    const times = measure(manner, TRIALS, realCores);
+    const times = measure(manner, RUNS, realCores);
     console.log(manner.name, ...[0, 0.5, 0.9, 0.99, 1].map((share) => quantile(times, share).toFixed(0)));
     return quantile(times, 0.5);
   });

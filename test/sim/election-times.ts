@@ -27,7 +27,7 @@ export const MANNERS: readonly Manner[] = [
 /** One way; a request to all and the answers of a majority take twice that. */
 const ONE_WAY_MILLIS = 7.5;
 const HEARTBEAT_MILLIS = 75;
-/** No leader by then: a trial that ends so is counted as this long. */
+/** No leader by then: a run that ends so is counted as this long. */
 const GIVE_UP_MILLIS = 20_000;
 
 const NETWORK = { fromMillis: ONE_WAY_MILLIS - 0.5, toMillis: ONE_WAY_MILLIS + 0.5 };
@@ -65,7 +65,7 @@ function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
 export const quantile = (sorted: readonly number[], share: number): number =>
   sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] as number;
 
-export function measure(manner: Manner, trials: number, cores: Cores): readonly number[] {
-  const times = Array.from({ length: trials }, (_, trial) => timeWithoutLeader(trial + 1, manner, cores));
+export function measure(manner: Manner, runs: number, cores: Cores): readonly number[] {
+  const times = Array.from({ length: runs }, (_, run) => timeWithoutLeader(run + 1, manner, cores));
   return times.sort((left, right) => left - right);
 }

@@ -58,7 +58,7 @@ export interface EngineAddon {
 }
 
 const HEADER_BYTES = 56;
-const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap', 'synthetic'];
+const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'codeUpgrade', 'synthetic'];
 
 /** Reads batches without checking them: what a checksum would refuse is for the checks of the simulator to find. */
 export function* decode(encoded: Uint8Array): Generator<Batch> {

@@ -45,8 +45,8 @@ export class SimulatedThread implements ApplyTarget {
   /** It never dies before its process. */
   onCrash(): void {}
 
-  swap(): never {
-    throw new Error('code is swapped only in the whole-system simulation');
+  upgradeCode(): never {
+    throw new Error('code is upgraded only in the whole-system simulation');
   }
 
   save(): ThreadState {

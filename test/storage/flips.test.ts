@@ -7,10 +7,10 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 import { type Verdict, Victim } from './flips.ts';
 
-async function sample(victim: Victim, trials: number, seed: number): Promise<Record<Verdict, number>> {
+async function sample(victim: Victim, rounds: number, seed: number): Promise<Record<Verdict, number>> {
   const random = new Random(seed);
   const counts = { refused: 0, corrupt: 0, whole: 0 };
-  for (let trial = 0; trial < trials; trial++) {
+  for (let round = 0; round < rounds; round++) {
     const damage = victim.draw(random);
     try {
       counts[await victim.try(damage)] += 1;

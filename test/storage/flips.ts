@@ -1,7 +1,7 @@
 /**
  * Damage of a closed or killed journal, one bit or one cut at a time, through the interface a program uses: whatever is
  * done to a file, opening refuses by name, or every record is read as it was written or refused as corrupt, and none is
- * missing without a word. Works on a copy, which is made whole again after each trial.
+ * missing without a word. Works on a copy, which is made whole again after each round.
  */
 import {
   closeSync,

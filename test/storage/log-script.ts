@@ -10,7 +10,7 @@ const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(b
 
 export async function contentOf(log: LogReader): Promise<string> {
   const [pieces, entries]: [Uint8Array[], unknown[]] = [[], []];
-  for await (const piece of log.checkpoint ?? []) pieces.push(piece);
+  for await (const piece of log.snapshot ?? []) pieces.push(piece);
   for await (const { bytes } of log.read()) entries.push(text(bytes));
   return JSON.stringify([log.firstIndex, entries, text(log.value), digest(pieces)]);
 }
@@ -21,7 +21,7 @@ export class LogScript {
   #firstIndex = 1;
   readonly #entries: string[] = [];
   #value: string | null = null;
-  #checkpoint = digest([]);
+  #snapshot = digest([]);
 
   constructor() {
     this.#note();
@@ -36,7 +36,7 @@ export class LogScript {
   /** Takes the next step, also in `log`, and resolves with its number when that is acknowledged. */
   async step(log?: Sublog): Promise<number> {
     const step = this.#contents.length;
-    const done = step % 7 === 0 ? this.#saveCheckpoint(step, log) : this.#change(step, log);
+    const done = step % 7 === 0 ? this.#saveSnapshot(step, log) : this.#change(step, log);
     this.#note();
     await done;
     return step;
@@ -58,17 +58,17 @@ export class LogScript {
     );
   }
 
-  #saveCheckpoint(step: number, log?: Sublog): Promise<void> | undefined {
+  #saveSnapshot(step: number, log?: Sublog): Promise<void> | undefined {
     const pieces = [Buffer.alloc(PIECE_BYTES, step), Buffer.from(String(step))];
-    this.#checkpoint = digest(pieces);
+    this.#snapshot = digest(pieces);
     const skipAhead = step % 3 === 0;
     const dropped = this.#entries.length + (skipAhead ? 5 : -1);
     this.#entries.splice(0, dropped);
     this.#firstIndex += dropped;
-    return log?.saveCheckpoint(this.#firstIndex - 1, pieces, { skipAhead });
+    return log?.saveSnapshot(this.#firstIndex - 1, pieces, { skipAhead });
   }
 
   #note(): void {
-    this.#contents.push(JSON.stringify([this.#firstIndex, this.#entries, this.#value, this.#checkpoint]));
+    this.#contents.push(JSON.stringify([this.#firstIndex, this.#entries, this.#value, this.#snapshot]));
   }
 }

@@ -171,7 +171,7 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
 });
 
 for (const restarts of [false, true]) {
-  test(`S27: a checkpoint that is too large for the disk gives its space back${restarts ? ' after a restart' : ''}`, {
+  test(`S27: a snapshot that is too large for the disk gives its space back${restarts ? ' after a restart' : ''}`, {
     timeout: 60_000,
   }, async (context) => {
     const directory = smallDisk(context, 9);
@@ -179,17 +179,17 @@ for (const restarts of [false, true]) {
     const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true };
     const pieces = (count: number): Uint8Array[] => Array(count).fill(Buffer.alloc(MEBIBYTE, count));
     await using first = await DurableLog.open(options);
-    await first.saveCheckpoint(0, pieces(30));
-    await assert.rejects(first.saveCheckpoint(0, pieces(200)), noSpace);
+    await first.saveSnapshot(0, pieces(30));
+    await assert.rejects(first.saveSnapshot(0, pieces(200)), noSpace);
     if (restarts) await first.close();
     await using log = restarts ? await DurableLog.open(options) : first;
     await log.append(Buffer.from('appends go on'));
     while (log.stats().segments > 4 || log.stats().freeSegments < 2)
       await setTimeout(5, null, { signal: context.signal });
     let kept = 0;
-    for await (const piece of log.checkpoint ?? []) kept += Number(piece[0] === 30);
+    for await (const piece of log.snapshot ?? []) kept += Number(piece[0] === 30);
     assert.equal(kept, 30);
-    await log.saveCheckpoint(1, pieces(20));
+    await log.saveSnapshot(1, pieces(20));
   });
 }
 

@@ -1,4 +1,4 @@
-/** What makes the durable log a whole write-ahead log: reads by index, cuts, values, checkpoints, and readers beside it. */
+/** What makes the durable log a whole write-ahead log: reads by index, cuts, values, snapshots, and readers beside it. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -45,7 +45,7 @@ async function all<T>(items: AsyncIterable<T> | null): Promise<T[]> {
 
 const joined = async (entries: AsyncIterable<LogEntry>): Promise<string> =>
   (await all(entries)).map((entry) => text(entry.bytes)).join('');
-const checkpointOf = async (log: LogReader): Promise<string> => (await all(log.checkpoint)).map(text).join();
+const snapshotOf = async (log: LogReader): Promise<string> => (await all(log.snapshot)).map(text).join();
 const next = async (entries: AsyncGenerator<LogEntry, void>): Promise<string | null> =>
   text((await entries.next()).value?.bytes);
 
@@ -177,13 +177,13 @@ test('a batch tells its first index although its array is reused, and a follower
   await Promise.all([...Array.from({ length: 50 }, () => all(log.follow())), log.close()]);
 });
 
-test('a checkpoint is described in the bytes of version 1, and an older directory is raised to format 3', async () => {
-  const golden = readFileSync(join(ROOT, 'test/golden/disk/checkpoint-v1.hex'), 'utf8').trim();
+test('a snapshot is described in the bytes of version 1, and an older directory is raised to format 3', async () => {
+  const golden = readFileSync(join(ROOT, 'test/golden/disk/snapshot-v1.hex'), 'utf8').trim();
   const directory = temporaryDirectory();
   await Journal.format({ directory, identity: { scribeId: 'durable-log' }, segmentBytes: SEGMENT_BYTES });
   await using log = await open(directory);
   assert.equal(readFileSync(join(directory, 'IDENTITY')).readUInt32LE(8), 3);
-  await log.saveCheckpoint(0, [bytes('two'), bytes('pieces')]);
+  await log.saveSnapshot(0, [bytes('two'), bytes('pieces')]);
   await log.close();
   const { journal } = await TestJournal.open(directory);
   const value = Buffer.from(journal.sublog(2 ** 52).value!);
@@ -191,31 +191,31 @@ test('a checkpoint is described in the bytes of version 1, and an older director
   journal.apply({ sublog: 2 ** 52, value: value.fill(2, 0, 1) });
   await journal.close();
   await using later = await open(directory);
-  assert.throws(() => later.checkpoint, { code: 'UNSUPPORTED_FORMAT' });
+  assert.throws(() => later.snapshot, { code: 'UNSUPPORTED_FORMAT' });
 });
 
-test('inspection lists a log that has only a checkpoint, also when its first segment is gone', async () => {
+test('inspection lists a log that has only a snapshot, also when its first segment is gone', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
-  await log.sublog(5).saveCheckpoint(0, []);
+  await log.sublog(5).saveSnapshot(0, []);
   await log.append(Buffer.alloc(MEBIBYTE));
   while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('a'));
   await log.close();
   const { logs } = await inspectDirectory(directory);
-  assert.deepEqual([logs[1]?.sublog, logs[1]?.checkpointBytes], [5, 0]);
+  assert.deepEqual([logs[1]?.sublog, logs[1]?.snapshotBytes], [5, 0]);
 });
 
-test('the plan of a repair names the values, cuts and checkpoints that it undoes', async () => {
+test('the plan of a repair names the values, cuts and snapshots that it undoes', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
   await log.sublog(1).setValue(bytes('a vote'));
   await log.truncateSuffix(2);
-  await log.sublog(2).saveCheckpoint(0, []);
+  await log.sublog(2).saveSnapshot(0, []);
   await log.close();
   damage(directory, 'a vote');
   const { values, cuts, batches } = (await planRepair(directory)).cut!.loses;
-  assert.deepEqual([values, cuts, batches.map((it) => [it.sublog, it.inCheckpoint])], [[1], [0], [[2, true]]]);
+  assert.deepEqual([values, cuts, batches.map((it) => [it.sublog, it.inSnapshot])], [[1], [0], [[2, true]]]);
 });
 
 test('a repeated truncatePrefix does not resolve before the first is durable', async () => {
@@ -259,12 +259,12 @@ test('a value shows with its append, is refused with it, and outlives its segmen
   );
 });
 
-test('a checkpoint larger than a segment is streamed beside appends, and the old one stays until it is whole', async () => {
+test('a snapshot larger than a segment is streamed beside appends, and the old one stays until it is whole', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
-  await log.saveCheckpoint(1, [bytes('old'), bytes(''), bytes('one')]);
-  const old = log.checkpoint;
+  await log.saveSnapshot(1, [bytes('old'), bytes(''), bytes('one')]);
+  const old = log.snapshot;
   async function* pieces(): AsyncGenerator<Uint8Array> {
     const piece = Buffer.alloc(1.5 * MEBIBYTE);
     for (let count = 0; count < 12; count += 1) {
@@ -275,44 +275,44 @@ test('a checkpoint larger than a segment is streamed beside appends, and the old
       yield piece.fill(count);
     }
     await log.append(bytes('d'));
-    await assert.rejects(log.saveCheckpoint(2, []), { code: 'OVERLOADED' });
-    assert.deepEqual([await checkpointOf(log), await joined(log.read())], ['old,,one', 'bcd']);
+    await assert.rejects(log.saveSnapshot(2, []), { code: 'OVERLOADED' });
+    assert.deepEqual([await snapshotOf(log), await joined(log.read())], ['old,,one', 'bcd']);
   }
-  await log.saveCheckpoint(2, pieces());
+  await log.saveSnapshot(2, pieces());
   await assert.rejects(all(old), { code: 'RANGE_GONE', message: /a newer one/ });
   await log.close();
   await using again = await open(directory);
-  assert.deepEqual([again.checkpoint?.index, again.checkpoint?.byteLength, again.sublogs()], [2, 18 * MEBIBYTE, [0]]);
+  assert.deepEqual([again.snapshot?.index, again.snapshot?.byteLength, again.sublogs()], [2, 18 * MEBIBYTE, [0]]);
   const expected = Array.from({ length: 12 }, (_, count) => Buffer.alloc(1.5 * MEBIBYTE, count));
-  assert.ok(Buffer.concat(await all(again.checkpoint)).equals(Buffer.concat(expected)));
+  assert.ok(Buffer.concat(await all(again.snapshot)).equals(Buffer.concat(expected)));
   assert.equal(await joined(again.read()), 'cd');
 });
 
-test('a checkpoint that fails changes nothing, and none leaves a gap before the log', async () => {
+test('a snapshot that fails changes nothing, and none leaves a gap before the log', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
-  await log.saveCheckpoint(1, [bytes('old')]);
+  await log.saveSnapshot(1, [bytes('old')]);
   async function* interrupted(by: () => Promise<unknown>): AsyncGenerator<Uint8Array> {
     yield Buffer.alloc(300_000);
     await by();
   }
   await assert.rejects(
-    log.saveCheckpoint(
+    log.saveSnapshot(
       2,
       interrupted(() => Promise.reject(new Error('mine'))),
     ),
     /mine/,
   );
   const replace = () => Promise.all([log.truncateSuffix(3), log.append(bytes('X'))]);
-  await assert.rejects(log.saveCheckpoint(3, interrupted(replace)), { code: 'RANGE_GONE' });
-  await assert.rejects(log.saveCheckpoint(0, []), { code: 'RANGE_GONE' });
-  await assert.rejects(log.saveCheckpoint(4, []), { code: 'BEYOND_TAIL' });
+  await assert.rejects(log.saveSnapshot(3, interrupted(replace)), { code: 'RANGE_GONE' });
+  await assert.rejects(log.saveSnapshot(0, []), { code: 'RANGE_GONE' });
+  await assert.rejects(log.saveSnapshot(4, []), { code: 'BEYOND_TAIL' });
   for (const wrong of [bytes(''), '', ['text']])
-    await assert.rejects(log.saveCheckpoint(2, wrong as never), { code: 'BAD_OPTION' });
+    await assert.rejects(log.saveSnapshot(2, wrong as never), { code: 'BAD_OPTION' });
   await assert.rejects(log.truncatePrefix(2), { code: 'BAD_OPTION' });
   await assert.rejects(
-    log.saveCheckpoint(
+    log.saveSnapshot(
       2,
       interrupted(() => log.close()),
     ),
@@ -321,13 +321,13 @@ test('a checkpoint that fails changes nothing, and none leaves a gap before the 
   await (await open(directory)).close();
   const { journal } = await TestJournal.open(directory);
   await journal.close();
-  assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished checkpoint keeps its space');
+  assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished snapshot keeps its space');
   await using again = await open(directory);
-  assert.deepEqual([await checkpointOf(again), await joined(again.read())], ['old', 'bX']);
+  assert.deepEqual([await snapshotOf(again), await joined(again.read())], ['old', 'bX']);
   // As a Raft follower installs a snapshot: it keeps what it has acknowledged until that is whole.
   const skipAhead = true;
   await assert.rejects(
-    again.saveCheckpoint(
+    again.saveSnapshot(
       4,
       interrupted(() => again.append(bytes('y'))),
       { skipAhead },
@@ -335,28 +335,28 @@ test('a checkpoint that fails changes nothing, and none leaves a gap before the 
     { code: 'BEYOND_TAIL' },
   );
   assert.equal(await joined(again.read()), 'bXy');
-  await again.saveCheckpoint(100, [bytes('new')], { skipAhead });
-  assert.deepEqual([await checkpointOf(again), await again.append(bytes('z'))], ['new', 101]);
+  await again.saveSnapshot(100, [bytes('new')], { skipAhead });
+  assert.deepEqual([await snapshotOf(again), await again.append(bytes('z'))], ['new', 101]);
 });
 
-test('damage in a checkpoint is never yielded and is named; a repair that cuts it brings back the one before', async () => {
+test('damage in a snapshot is never yielded and is named; a repair that cuts it brings back the one before', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.sublog(7).appendBatch(letters('abc'));
-  await log.sublog(7).saveCheckpoint(1, [bytes('older')]);
-  await log.sublog(7).saveCheckpoint(2, [bytes('the newer')]);
+  await log.sublog(7).saveSnapshot(1, [bytes('older')]);
+  await log.sublog(7).saveSnapshot(2, [bytes('the newer')]);
   await log.close();
-  const named = (ranges: readonly Partial<DamagedRange>[] = []) => ranges.map((it) => [it.sublog, it.inCheckpoint]);
+  const named = (ranges: readonly Partial<DamagedRange>[] = []) => ranges.map((it) => [it.sublog, it.inSnapshot]);
   const told: DamagedRange[] = [];
   await using damaged = await open(directory, { scrubBytesPerSecond: 0, onDamage: (range) => told.push(range) });
   await using view = await DurableLog.openReadOnly({ directory });
   damage(directory, 'the newer');
   for (const each of [damaged, view])
-    await assert.rejects(all(each.sublog(7).checkpoint), { code: 'CORRUPT', message: /checkpoint of log 7/ });
+    await assert.rejects(all(each.sublog(7).snapshot), { code: 'CORRUPT', message: /snapshot of log 7/ });
   await damaged.close();
   const found = await inspectDirectory(directory);
   assert.deepEqual(
-    found.logs.map((it) => [it.sublog, it.checkpointBytes]),
+    found.logs.map((it) => [it.sublog, it.snapshotBytes]),
     [[7, 9]],
   );
   damage(directory, 'he newer', -65); // the record's ordinal, which nothing can reconstruct
@@ -364,7 +364,7 @@ test('damage in a checkpoint is never yielded and is named; a repair that cuts i
   for (const ranges of [told, found.damage, cut?.loses.batches]) assert.deepEqual(named(ranges), [[7, true]]);
   await repairDirectory(directory, cut);
   await using again = await open(directory);
-  assert.deepEqual([await checkpointOf(again.sublog(7)), await joined(again.sublog(7).read())], ['older', 'bc']);
+  assert.deepEqual([await snapshotOf(again.sublog(7)), await joined(again.sublog(7).read())], ['older', 'bc']);
 });
 
 test('a read-only log changes no byte, keeps no writer out, and stays as it was until its segment goes', async () => {
@@ -405,7 +405,7 @@ test('beside a process that writes and reuses segments, each read-only log is on
     await using view = await DurableLog.openReadOnly({ directory });
     const content = await contentOf(view.sublog(2)).catch((error: unknown) => error);
     if (isScriptoriumError(content) && content.code === 'RANGE_GONE') continue;
-    // A checkpoint leaves the value of the step before it.
+    // A snapshot leaves the value of the step before it.
     const step = Number(text(view.sublog(2).value));
     assert.ok(
       [step, step + 1].some((steps) => steps >= oldest && script.contentAfter(steps) === content),
@@ -417,11 +417,11 @@ test('beside a process that writes and reuses segments, each read-only log is on
   await once(writer, 'exit');
 });
 
-test('examples/durable-map.ts recovers a million keys from checkpoint and log', () => {
+test('examples/durable-map.ts recovers a million keys from snapshot and log', () => {
   const given = [join(import.meta.dirname, '../../examples/durable-map.js'), temporaryDirectory()];
   execFileSync(process.execPath, given);
   assert.equal(
     execFileSync(process.execPath, given, { encoding: 'utf8' }),
-    '800000 keys from the checkpoint, 200000 from the log\n1000000 keys, the last is 999\n',
+    '800000 keys from the snapshot, 200000 from the log\n1000000 keys, the last is 999\n',
   );
 });

@@ -8,7 +8,7 @@ import { majority } from '../../src/core/quorum.ts';
 import type { Batch, Configuration, EntryId, Quorums, Voters, WorkerIdentity } from '../../src/core/types.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
-import { type ClientReply, type ClientRequest, SWAP_STEPS } from '../../src/wire/client-protocol.ts';
+import { type ClientReply, type ClientRequest, CODE_UPGRADE_STEPS } from '../../src/wire/client-protocol.ts';
 import type { Hello, LinkIdentity, Refusal, Welcome } from '../../src/wire/handshake.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../src/wire/snapshot.ts';
@@ -310,9 +310,9 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   }),
   record({ kind: fc.constant('skip' as const), request: integer, index: integer }),
   record({
-    kind: fc.constant('swap' as const),
+    kind: fc.constant('codeUpgrade' as const),
     request: integer,
-    step: fc.constantFrom(...SWAP_STEPS),
+    step: fc.constantFrom(...CODE_UPGRADE_STEPS),
     code: machineCode,
   }),
   record({
@@ -353,7 +353,7 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
   }),
   record({ kind: fc.constant('noted' as const), request: integer }),
   record({ kind: fc.constant('skipped' as const), request: integer }),
-  record({ kind: fc.constant('swapped' as const), request: integer }),
+  record({ kind: fc.constant('codeUpgraded' as const), request: integer }),
   record({
     kind: fc.constant('snapshotDescription' as const),
     request: integer,

@@ -327,8 +327,8 @@ test('a small section does not keep the large buffer that it was written into', 
   assert.ok(writer.take().section.buffer.byteLength < 100_000);
 });
 
-test("a client's synthetic load cannot pass for a checkpoint", () => {
-  const genuine = BATCHES['note-checkpoint'];
+test("a client's synthetic load cannot pass for a state hash", () => {
+  const genuine = BATCHES['note-state-hash'];
   const writer = new EntryWriter(0, BATCH_HEADROOM_BYTES);
   for (const entry of iterateEntries(batchSection(genuine.bytes))) writer.append(entry);
   assert.equal(decodeBatch(encodeBatchInPlace(writer, genuine).bytes).note, undefined);

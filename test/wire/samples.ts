@@ -11,7 +11,7 @@ import {
   encodeNoteBatch,
   encodeRestoreMark,
   encodeSkipBatch,
-  encodeSwapBatch,
+  encodeCodeUpgradeBatch,
 } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { encodePieces, pieceIn, toggleSalt } from '../../src/wire/blob.ts';
@@ -90,10 +90,10 @@ export const BATCHES = {
   restoreMark: encodeRestoreMark(place(8, 2 ** 33), { lastIndex: 45, holds: true }),
   'note-mark': encodeNoteBatch(place(8, 46), { kind: 'mark', nodeMajor: 24 }),
   'note-engine': encodeNoteBatch(place(8, 48), { kind: 'engine', hashes: Buffer.from('hashes') }),
-  'note-checkpoint': encodeNoteBatch(place(8, 47), { kind: 'checkpoint', index: 46, results: 7, digest: 'a\ud83d' }),
+  'note-state-hash': encodeNoteBatch(place(8, 47), { kind: 'stateHash', index: 46, results: 7, digest: 'a\ud83d' }),
   'note-snapshot': encodeNoteBatch(place(8, 48), { kind: 'snapshot', index: 47 }),
   skip: encodeSkipBatch(place(8, 46), 42),
-  swap: encodeSwapBatch(place(8, 46), { from: { file: 'shop-1.js', hash: INCARNATION }, to: SHOP }),
+  codeUpgrade: encodeCodeUpgradeBatch(place(8, 46), { from: { file: 'shop-1.js', hash: INCARNATION }, to: SHOP }),
   'configuration-target': encodeConfigurationBatch(place(9, 46), { ...configuration, target: { scribes: changed } }),
   'configuration-joint': encodeConfigurationBatch(place(9, 47), { scribes: changed, outgoing: configuration }),
   'configuration-quorums': encodeConfigurationBatch(place(9, 48), { ...configuration, quorums }),
@@ -287,7 +287,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
-  swap: { kind: 'swap', request: 11, step: 'try', code: SHOP },
+  codeUpgrade: { kind: 'codeUpgrade', request: 11, step: 'try', code: SHOP },
   readBlob: { kind: 'readBlob', request: 9, id: OBJECT_ID, block: 1, blocks: 64 },
 };
 
@@ -342,7 +342,7 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
     ],
   },
   skipped: { kind: 'skipped', request: 10 },
-  swapped: { kind: 'swapped', request: 11 },
+  codeUpgraded: { kind: 'codeUpgraded', request: 11 },
   snapshotDescription: { kind: 'snapshotDescription', request: 8, snapshot: SNAPSHOT },
   blobPiece: { kind: 'blobPiece', request: 9, piece: PIECE },
   space: { kind: 'space', request: 6, bytes: 2 ** 33 },
@@ -390,18 +390,18 @@ export const SAMPLES: readonly Sample[] = [
     sample<ClientRequest>({ kind: 'changeMembers', request: 4, change }, encodeRequest, decodeRequest, name),
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
-  sample<ClientRequest>({ ...REQUESTS.swap, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'swap-preview'),
+  sample<ClientRequest>({ ...REQUESTS.codeUpgrade, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'codeUpgrade-query'),
   sample<ClientRequest>(
-    { ...REQUESTS.swap, query: Buffer.alloc(0), settings: Buffer.from('{"a":1}') },
+    { ...REQUESTS.codeUpgrade, query: Buffer.alloc(0), settings: Buffer.from('{"a":1}') },
     encodeRequest,
     decodeRequest,
-    'swap-settings',
+    'codeUpgrade-settings',
   ),
   sample<ClientReply>(
-    { ...REPLIES.swapped, preview: { before: Buffer.from('old'), after: null, refusal: 'no' } },
+    { ...REPLIES.codeUpgraded, dryRunResult: { before: Buffer.from('old'), after: null, refusal: 'no' } },
     encodeReply,
     decodeReply,
-    'swapped-preview',
+    'codeUpgraded-result',
   ),
 ];
 

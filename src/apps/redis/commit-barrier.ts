@@ -30,8 +30,8 @@ export interface CommitBarrierOptions {
   readonly repair?: Pick<Repair, 'catchUp' | 'see' | 'isDue' | 'run'>;
   /** Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
-  /** The same for a checkpoint. */
-  appendCheckpoint(hashes: Uint8Array): boolean;
+  /** The same for a state hash. */
+  appendStateHash(hashes: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
   confirm(): Promise<void>;
   /** Called when the effects up to `offset` are committed. */
@@ -51,11 +51,11 @@ export interface Mark {
 
 interface Marked {
   readonly offset: number;
-  /** Gives the hashes for a checkpoint at the offset. Called when `repair` has seen the effects up to there. */
-  readonly checkpoint?: () => Uint8Array | null;
+  /** Gives the hashes for a state hash at the offset. Called when `repair` has seen the effects up to there. */
+  readonly stateHash?: () => Uint8Array | null;
 }
 
-/** What is to be appended to the log: effects, or a checkpoint. */
+/** What is to be appended to the log: effects, or a state hash. */
 type Entry = Uint8Array | { readonly hashes: Uint8Array };
 
 interface Round {
@@ -128,7 +128,7 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  /** Notes that the oldest entry or checkpoint that was appended is committed. */
+  /** Notes that the oldest entry or state hash that was appended is committed. */
   entryCommitted(): void {
     (this.#uncommitted[0] as Round).uncommittedEntries -= 1;
     this.#send();
@@ -155,7 +155,7 @@ export class CommitBarrier {
     this.#releases = [];
     // The replies get a round of their own. The server may hand out a copy that it began before they came.
     const marked = mark === null ? null : await mark.make(this.#cut);
-    if (marked !== null) await this.#begin(marked.offset, [], mark, marked.checkpoint);
+    if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);
     this.#isAsking = false;
     this.#askSoon();
@@ -165,7 +165,7 @@ export class CommitBarrier {
     end: number,
     releases: Round['releases'],
     mark: Mark | null,
-    checkpoint?: Marked['checkpoint'],
+    stateHash?: Marked['stateHash'],
   ): Promise<void> {
     const { repair, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
@@ -178,7 +178,7 @@ export class CommitBarrier {
     const offset = this.#cut;
     const entries: Entry[] =
       effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
-    const hashes = checkpoint?.() ?? null;
+    const hashes = stateHash?.() ?? null;
     if (hashes !== null) entries.push({ hashes });
     const isConfirmed = entries.length > 0 || releases.length === 0;
     const round = { offset, releases, mark, uncommittedEntries: entries.length, isConfirmed };
@@ -231,7 +231,7 @@ export class CommitBarrier {
   #send(): void {
     while (!this.#isOver && this.#unsent.length > 0) {
       const entry = this.#unsent[0] as Entry;
-      if ('hashes' in entry ? this.#options.appendCheckpoint(entry.hashes) : this.#options.append(entry))
+      if ('hashes' in entry ? this.#options.appendStateHash(entry.hashes) : this.#options.append(entry))
         this.#unsent.shift();
       else {
         this.#cancelRetry ??= this.#options.clock.setTimer(RETRY_MILLIS, () => {

@@ -10,7 +10,7 @@ import type { Logger } from '../../base/log.ts';
 import type { Index, SnapshotBase } from '../../core/types.ts';
 import type { EngineBatch, EngineContext, EngineLog, EngineServer, StateCopy } from '../../node/worker/engine.ts';
 import { selectionsIn } from '../resp/reply-parser.ts';
-import { decodeCheck, isOutdated, verify } from './digests/checkpoints.ts';
+import { decodeCheck, isOutdated, verify } from './digests/state-hashes.ts';
 import { FeedAudit } from './digests/feed-audit.ts';
 import type { Policy } from './exactness/policy.ts';
 import { Rewriter } from './exactness/rewriter.ts';
@@ -80,7 +80,7 @@ export class RedisHost implements EngineServer {
       isUnused: () => this.serving?.hasClients === false,
       unreachable: (cause) => void Promise.resolve(this.serving?.finish()).then(() => this.#die(cause)),
       written: () => {
-        if (this.#role instanceof Primary) this.#log?.requestCheckpoints();
+        if (this.#role instanceof Primary) this.#log?.requestStateHashes();
       },
       failed: (cause) => this.#die(cause),
     });
@@ -123,12 +123,12 @@ export class RedisHost implements EngineServer {
     return this.#log?.otherLeader() ?? null;
   }
 
-  async logCheckpoints(): Promise<void> {
-    if (this.serving === null) this.#log?.requestCheckpoints();
-    else await this.serving.logCheckpoints();
+  async logStateHashes(): Promise<void> {
+    if (this.serving === null) this.#log?.requestStateHashes();
+    else await this.serving.logStateHashes();
   }
 
-  verifyCheckpoint(hashes: Uint8Array): Promise<string | null> {
+  verifyStateHash(hashes: Uint8Array): Promise<string | null> {
     return this.#inTurn(async () => {
       await this.#checkUntouched();
       const what = this.#audit.hasRefused ? REFUSED_EFFECTS : await this.#compare(hashes);
@@ -205,13 +205,13 @@ export class RedisHost implements EngineServer {
     const role = this.#role;
     this.#base = batch.base;
     this.#joiner.enter(batch.term);
-    if (batch.isCheckpoint && role instanceof Primary) role.barrier.entryCommitted();
+    if (batch.isStateHash && role instanceof Primary) role.barrier.entryCommitted();
     for (const entry of batch.entries) {
       const [kind] = entry;
       if (role instanceof Primary) role.barrier.entryCommitted();
       else if (!isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
-      else if (kind !== KIND.oldCheckpoint) {
+      else if (kind !== KIND.oldStateHash) {
         const whole = this.#rewriter.rewrite(this.#joiner.add(entry));
         for (const bytes of batch.isSkipped ? selectionsIn(whole) : whole) effects.push(bytes);
       }
@@ -232,7 +232,7 @@ export class RedisHost implements EngineServer {
     const { control, capabilities, policy, log, worker } = this.#options;
     await this.#checkUntouched();
     if (this.#audit.hasRefused) {
-      const what = `the Redis server leads despite ${REFUSED_EFFECTS} after the last checkpoint`;
+      const what = `the Redis server leads despite ${REFUSED_EFFECTS} after the last state hash`;
       worker.alarms.raise(ACCEPTED_DIFFERENCE, what, { forMillis: NOTABLE_MILLIS });
     }
     const term = this.#base!.id.term;

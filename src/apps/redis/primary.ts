@@ -5,7 +5,7 @@ import type { Term } from '../../core/types.ts';
 import type { EngineLog } from '../../node/worker/engine.ts';
 import { command } from '../resp/encode.ts';
 import { CommitBarrier } from './commit-barrier.ts';
-import { logCheckpoints } from './digests/checkpoints.ts';
+import { logStateHashes } from './digests/state-hashes.ts';
 import { Drainer } from './drainer.ts';
 import type { Policy } from './exactness/policy.ts';
 import { Repair } from './exactness/repair.ts';
@@ -21,7 +21,7 @@ const FINISH_MILLIS = 5000;
 
 export interface PrimaryOptions {
   readonly control: Control;
-  readonly log: Pick<EngineLog, 'append' | 'appendCheckpoint' | 'catchUp'>;
+  readonly log: Pick<EngineLog, 'append' | 'appendStateHash' | 'catchUp'>;
   readonly term: Term;
   /** Up to where the server was fed. */
   readonly position: Position;
@@ -60,7 +60,7 @@ export class Primary {
       askOffset: async () => offsetIn(await control.retry(ROLE)),
       repair: this.#repair,
       append: (entry) => log.append(term, entry),
-      appendCheckpoint: (hashes) => log.appendCheckpoint(term, hashes),
+      appendStateHash: (hashes) => log.appendStateHash(term, hashes),
       // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
       // rounds release nothing more.
       confirm: () => log.catchUp(),
@@ -93,8 +93,8 @@ export class Primary {
     this.#repair.keepAlive();
   }
 
-  logCheckpoints(): Promise<void> {
-    return logCheckpoints(this.#control, this.barrier, () => this.#repair.unrepairedKeys);
+  logStateHashes(): Promise<void> {
+    return logStateHashes(this.#control, this.barrier, () => this.#repair.unrepairedKeys);
   }
 
   /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */

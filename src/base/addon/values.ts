@@ -14,8 +14,8 @@ export interface JournalIdentity {
 export interface DamagedRange {
   /** The number of the log that the entries belong to. */
   readonly sublog: number;
-  /** Set if the damage is in a checkpoint of this log. Then `from` and `to` count its pieces, not entries. */
-  readonly inCheckpoint?: true;
+  /** Set if the damage is in a snapshot of this log. Then `from` and `to` count its pieces, not entries. */
+  readonly inSnapshot?: true;
   /** Index of the first damaged entry. */
   readonly from: number;
   /** Index of the last damaged entry. */
@@ -207,8 +207,8 @@ export interface InspectedLog {
   readonly tail: IndexTerm;
   /** The size of the entries that it holds. */
   readonly bytes: number;
-  /** Set if the log has a checkpoint, which stands for the entries up to `logStart`: its size. */
-  readonly checkpointBytes?: number;
+  /** Set if the log has a snapshot, which stands for the entries up to `logStart`: its size. */
+  readonly snapshotBytes?: number;
 }
 
 /** A block of the journal, which was written to the disk in one piece. */

@@ -140,9 +140,9 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'apply the log to new state-machine code, and compare its answers',
       command: async () => (await import('./change/replay.ts')).replay,
     },
-    swap: {
+    'upgrade-code': {
       summary: 'replace the state machine of all workers at one place in the log',
-      command: async () => (await import('./change/swap.ts')).swap,
+      command: async () => (await import('./change/upgrade-code.ts')).upgradeCode,
     },
     rollback: {
       summary: 'take a typed state machine back to before a migration',

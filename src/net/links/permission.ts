@@ -45,7 +45,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   relay: USERS,
   changeMembers: OPERATORS,
   skip: OPERATORS,
-  swap: OPERATORS,
+  codeUpgrade: OPERATORS,
   takeSnapshot: OPERATORS,
   measureDisk: OPERATORS,
   probeDisk: OPERATORS,

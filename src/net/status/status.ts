@@ -217,7 +217,7 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /**
-   * The newest checkpoints that this worker has made, the oldest first: the checksum of all results, followed by the state machine's
+   * The newest state hashes that this worker has made, the oldest first: the checksum of all results, followed by the state machine's
    * `digest` if it has one. They are for tools such as `stress`. Workers compare their states through the log.
    */
   readonly digests: readonly StateDigest[];

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 
-/** The thread that asks, and those that apply commands: for callers, and to a copy of the state for a snapshot or a trial. */
+/** The thread that asks, and those that apply commands: for callers, and to a copy of the state for a snapshot or a dry run. */
 export const THREAD_NAMES = { own: 'event loop', machine: 'state machine', copy: 'state copy' } as const;
 
 /** Times since the start of a thread. */

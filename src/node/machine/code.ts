@@ -1,6 +1,6 @@
 /** The identity of a state machine's code, and the forms in which a thread is given code to run. */
 import { createHash } from 'node:crypto';
-import { ANY_HASH, type MachineCode, type Swap } from '../../core/types.ts';
+import { ANY_HASH, type MachineCode, type CodeUpgrade } from '../../core/types.ts';
 
 const HEX_DIGITS = 32;
 const VERSION_DIGITS = 8;
@@ -56,14 +56,14 @@ export interface MachineRuntime {
   /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
-  readonly trialQuery: Uint8Array;
+  readonly dryRunQuery: Uint8Array;
   /**
    * Queries that succeed with the old code, of which `read` asks a copy. They do the work of recent calls without an effect; with
    * null, there are only those that run no call.
    */
   probesFor(recent: RecentCalls | null, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
   /** What became of each call in a command or probe. */
-  outcomesOf(request: Uint8Array, answer: Uint8Array): TrialOutcome[];
+  outcomesOf(request: Uint8Array, answer: Uint8Array): DryRunOutcome[];
 }
 
 /** What a state machine was asked shortly before a deploy. */
@@ -76,8 +76,8 @@ export interface RecentCalls {
   readonly nowMillis: number;
 }
 
-/** What became of one call in the trial of a deploy. */
-export interface TrialOutcome {
+/** What became of one call in the dry run of a deploy. */
+export interface DryRunOutcome {
   /** The error that a bug has thrown; null if the call has returned, or was refused on purpose. */
   readonly failure: string | null;
   /** Equal for equal answers, and for all failures. */
@@ -137,18 +137,18 @@ export function plainName(name: string): string {
  * The entry that says which state machine the log is for, and which code answers first. It comes before all commands. An
  * engine has no `code`: any version of it may go on.
  */
-export function namingCommand(name: string, code?: MachineCode): Swap {
+export function namingCommand(name: string, code?: MachineCode): CodeUpgrade {
   const from = { file: plainName(name), hash: ANY_HASH };
   return { from, to: code ?? from };
 }
 
 /** A naming order replaces no module. In the place of that one's name, it says which version of Node.js answers first. */
-export const namedOn = (nodeMajor: number, { from, to }: Swap): Swap => ({
+export const namedOn = (nodeMajor: number, { from, to }: CodeUpgrade): CodeUpgrade => ({
   from: { ...from, file: `Node.js ${nodeMajor}` },
   to,
 });
 
-export function nodeMajorIn({ from }: Swap): number | undefined {
+export function nodeMajorIn({ from }: CodeUpgrade): number | undefined {
   const digits = from.hash === ANY_HASH ? /^Node\.js (\d{1,4})$/.exec(from.file)?.[1] : undefined;
   return digits === undefined ? undefined : Number(digits);
 }

@@ -100,8 +100,8 @@ function unflattenRead([buffer, , run, minimumIndex = 0, ...lengths]: FlatTask):
   return { kind: 'read', run, minimumIndex, queries };
 }
 
-export function flattenResults({ bytes, checkpoints, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
-  const flat: FlatResults = [bytes.buffer, checkpoints, thrown.length === 0 ? null : thrown, reports];
+export function flattenResults({ bytes, stateHashes, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
+  const flat: FlatResults = [bytes.buffer, stateHashes, thrown.length === 0 ? null : thrown, reports];
   for (const size of sectionBytes) flat.push(size);
   return flat;
 }

@@ -7,11 +7,11 @@ import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { assert } from '../../core/assert.ts';
-import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type Swap } from '../../core/types.ts';
+import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type CodeUpgrade } from '../../core/types.ts';
 import { decodeResults } from '../../wire/results.ts';
 import { decodeThrown } from '../../wire/thrown-error.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
-import { asStateDigest, type Checkpoint } from './checkpoint.ts';
+import { asStateDigest, type StateHash } from './state-hash.ts';
 import { describeCode, isSameCode, plainName, settingsTextOf, UNNAMED, versionOf } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
@@ -39,7 +39,7 @@ import { Watchdog } from './watchdog.ts';
 /** Maximum number of unanswered calls to the state machine's thread. Further calls are refused with OVERLOADED. */
 const MAX_PENDING_RUNS = 1024;
 const LOAD_DEADLINE_MILLIS = 60_000;
-/** The status shows so many checkpoints. A busy log has one a second. */
+/** The status shows so many state hashes. A busy log has one a second. */
 const KEPT_DIGESTS = 10;
 
 const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-old-space-size=<MiB>';
@@ -89,7 +89,7 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   readonly library?: CodeLibrary;
   /** The names of the worker's services. A state machine that requires another is refused. Without it, none is. */
   readonly services?: readonly string[];
-  /** For a trial: an order to replay that is not in the log yet. */
+  /** For a dry run: an order to replay that is not in the log yet. */
   readonly standIn?: StandIn | undefined;
   /** Is told of some of the errors that `apply` and `read` throw. */
   threw?(error: ThrownError): void;
@@ -129,8 +129,8 @@ export class MachineHost {
   settings: MachineSettings = {};
   /** Is told after each run of entries, and when other code has taken over. */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
-  /** Is told of the checkpoints that a run of entries has made, before its call resolves. */
-  onCheckpoints: ((checkpoints: readonly Checkpoint[]) => void) | null = null;
+  /** Is told of the state hashes that a run of entries has made, before its call resolves. */
+  onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
   /** The version of Node.js that the log had named when the restored snapshot was made; 0 if none. */
   restoredNodeMajor = 0;
   /** Null until the thread has loaded the module. */
@@ -198,7 +198,7 @@ export class MachineHost {
     return this.#gauge.sessions;
   }
 
-  /** The newest checkpoints, the oldest first. */
+  /** The newest state hashes, the oldest first. */
   get digests(): readonly StateDigest[] {
     return this.#digests;
   }
@@ -329,7 +329,7 @@ export class MachineHost {
    * here or the log is for another state machine. Rejects with STATE_MACHINE_FAILED if the new state machine does not take
    * the state, which ends the thread, and if the state must be built again. `position` is the entry that the state stands for.
    */
-  async swap(command: Swap, index: number, position = index): Promise<void> {
+  async upgradeCode(command: CodeUpgrade, index: number, position = index): Promise<void> {
     if (!this.#runningCode.obeys(command, index)) return;
     const { standIns } = this.library;
     const code = codeInPlaceOf(command.to, position, standIns.concat(this.#options.standIn ?? []));
@@ -347,7 +347,7 @@ export class MachineHost {
     const { services } = this.#options;
     const from = { file: this.code.file, hash: this.code.hash };
     const loading = { program, home: this.library.home.href, services, isFirst, from, name: this.#name };
-    const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
+    const outcome = await this.#run({ kind: 'codeUpgrade', run: this.#nextRun++, index, ...loading });
     const { refusal, name, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (areOtherMachines(name, this.#name)) throw logIsForOtherMachine(String(name), this.machineName);
     if (refusal !== null)
@@ -367,16 +367,16 @@ export class MachineHost {
     this.#run({ kind: 'report', run: this.#nextRun++ }).catch(() => {});
   }
 
-  /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
-  async checkpoint(): Promise<Checkpoint> {
-    const checkpoint = (await this.#run({ kind: 'checkpoint', run: this.#nextRun++ })) as Checkpoint;
-    this.#keep(checkpoint);
-    return checkpoint;
+  /** Resolves with the state hash after all earlier `apply` calls. Must not overlap with `upgradeCode` and its entry. */
+  async stateHash(): Promise<StateHash> {
+    const stateHash = (await this.#run({ kind: 'stateHash', run: this.#nextRun++ })) as StateHash;
+    this.#keep(stateHash);
+    return stateHash;
   }
 
-  #keep(checkpoint: Checkpoint): void {
-    const earlier = this.#digests.filter(({ index }) => index !== checkpoint.index);
-    this.#digests = [...earlier, asStateDigest(checkpoint)].slice(-KEPT_DIGESTS);
+  #keep(stateHash: StateHash): void {
+    const earlier = this.#digests.filter(({ index }) => index !== stateHash.index);
+    this.#digests = [...earlier, asStateDigest(stateHash)].slice(-KEPT_DIGESTS);
   }
 
   /** Collects garbage, so that `memory` says what the state needs now. Calls wait meanwhile. */
@@ -456,12 +456,12 @@ export class MachineHost {
   }
 
   #applied(index: number, results: FlatResults): (Uint8Array | null)[] {
-    const { 1: checkpoints, 2: thrown, 3: reports } = results;
+    const { 1: stateHashes, 2: thrown, 3: reports } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
-    if (checkpoints !== null) {
-      for (const checkpoint of checkpoints.slice(-KEPT_DIGESTS)) this.#keep(checkpoint);
-      this.onCheckpoints?.(checkpoints);
+    if (stateHashes !== null) {
+      for (const stateHash of stateHashes.slice(-KEPT_DIGESTS)) this.#keep(stateHash);
+      this.onStateHashes?.(stateHashes);
     }
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
     this.observer?.applied(reports);
@@ -524,15 +524,15 @@ export class MachineHost {
   #notePlace(cause: unknown): string {
     const place = this.#crashLocation.now;
     const tasks = this.#pending.map(({ task }) => task);
-    // Queries may run while a module is loaded, but the swap is what can go wrong.
-    const swap = tasks.find(({ kind }) => kind === 'swap');
-    const task = swap ?? tasks.find((one) => one.run === place?.run);
+    // Queries may run while a module is loaded, but the code upgrade is what can go wrong.
+    const codeUpgrade = tasks.find(({ kind }) => kind === 'codeUpgrade');
+    const task = codeUpgrade ?? tasks.find((one) => one.run === place?.run);
     const query = task?.kind === 'read' ? task.queries[place?.at ?? 0] : undefined;
     if (query !== undefined) {
       this.#crashes.ofQuery(query);
       return 'over a query';
     }
-    const at = task?.kind === 'swap' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
+    const at = task?.kind === 'codeUpgrade' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
     if (!(cause instanceof SourceFailed)) this.#crashes.ofLog(at === 0 ? null : at);
     if (task === undefined) return `after index ${this.#appliedIndex}`;
     return task.kind === 'apply' ? `at index ${place?.at}` : `in ${task.kind}`;

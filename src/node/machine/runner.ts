@@ -13,7 +13,7 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { BuiltInStateMachine } from './built-in-contract.ts';
-import type { Checkpoint } from './checkpoint.ts';
+import type { StateHash } from './state-hash.ts';
 import type { CodeChange, EntryContext } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
@@ -48,7 +48,7 @@ export class Runner {
   readonly #thrown = new ThrownErrors();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
-  /** See `Checkpoint.results`. It is part of the state. */
+  /** See `StateHash.results`. It is part of the state. */
   #checksum = 0;
   /** The recorded results before this byte are accounted for in the checksum. */
   #summed = 0;
@@ -69,7 +69,7 @@ export class Runner {
   apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
-    let checkpoints: Checkpoint[] | null = null;
+    let stateHashes: StateHash[] | null = null;
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
@@ -96,15 +96,15 @@ export class Runner {
       this.#appliedIndex += batch.count;
       if (batch.sectionBytes !== null || batch.restored) this.lastCommandIndex = this.#appliedIndex;
       if (batch.nodeMajor === undefined) continue;
-      checkpoints ??= [];
-      checkpoints.push(this.checkpoint());
+      stateHashes ??= [];
+      stateHashes.push(this.stateHash());
     }
     this.#crashLocation.end();
     const reports = this.reports();
-    return { bytes: this.#results.take(), sectionBytes, checkpoints, thrown: this.#thrown.take(), reports };
+    return { bytes: this.#results.take(), sectionBytes, stateHashes, thrown: this.#thrown.take(), reports };
   }
 
-  /** Builds that log no checkpoints have summed otherwise, and some workers may have started from their snapshots. */
+  /** Builds that log no state hashes have summed otherwise, and some workers may have started from their snapshots. */
   #nameVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
       this.#checksum = 0;
@@ -122,7 +122,7 @@ export class Runner {
     }
   }
 
-  checkpoint(): Checkpoint {
+  stateHash(): StateHash {
     const digest = this.#machine.digest === undefined ? null : this.#digest();
     return { index: this.#appliedIndex, results: this.#checksum, digest };
   }
@@ -185,7 +185,7 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
+  upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');

@@ -8,7 +8,7 @@
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
-import { ANY_HASH, isNamingCommand, type MachineCode, type Swap } from '../../core/types.ts';
+import { ANY_HASH, isNamingCommand, type MachineCode, type CodeUpgrade } from '../../core/types.ts';
 import { describeCode, isSameCode, versionOf } from './code.ts';
 
 const MODULE_FILE = /\.[cm]?[jt]sx?$/;
@@ -60,9 +60,9 @@ export class RunningCode {
    * Returns false for an order in the entry `index` that changes no code, as when another order came first. Throws
    * CODE_MISSING if the log is for another state machine than this worker has.
    */
-  obeys(swap: Swap, index: number): boolean {
-    const { from, to } = swap;
-    if (isNamingCommand(swap)) {
+  obeys(codeUpgrade: CodeUpgrade, index: number): boolean {
+    const { from, to } = codeUpgrade;
+    if (isNamingCommand(codeUpgrade)) {
       // A second leader may have written a name before it knew of the first one. It says nothing.
       if (this.isNamed) return false;
       this.#checkName(to);

@@ -2,7 +2,7 @@
 import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
-import type { Checkpoint } from './checkpoint.ts';
+import type { StateHash } from './state-hash.ts';
 import { nodeMajorIn, type Program } from './code.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
@@ -20,16 +20,16 @@ export interface MachineBatch {
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;
-  /** Set if this batch says which version of Node.js answers from here on. A checkpoint is made after it. */
+  /** Set if this batch says which version of Node.js answers from here on. A state hash is made after it. */
   readonly nodeMajor?: number | undefined;
-  /** Set if this batch is the checkpoint of an engine. */
+  /** Set if this batch is the state hash of an engine. */
   readonly engineHashes?: Uint8Array | undefined;
   /** The members that this batch names, if it is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
 
 export const machineBatch = (
-  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place, restored, note, swap }: Batch,
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration, place, restored, note, codeUpgrade }: Batch,
   wantsResults: boolean,
   skipped?: readonly number[],
 ): MachineBatch => ({
@@ -42,7 +42,7 @@ export const machineBatch = (
   skipped,
   opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
   restored,
-  nodeMajor: note?.kind === 'mark' ? note.nodeMajor : swap && nodeMajorIn(swap),
+  nodeMajor: note?.kind === 'mark' ? note.nodeMajor : codeUpgrade && nodeMajorIn(codeUpgrade),
   engineHashes: note?.kind === 'engine' ? note.hashes : undefined,
   configuration,
 });
@@ -101,8 +101,8 @@ export interface RestoreTask {
 }
 
 /** Loads other code, and hands the state over to it. Its outcome is a `LoadOutcome`. Must not overlap with an `ApplyTask`. */
-export interface SwapTask {
-  readonly kind: 'swap';
+export interface CodeUpgradeTask {
+  readonly kind: 'codeUpgrade';
   readonly run: number;
   /** Index of the log entry that orders this; 0 before the first one. */
   readonly index: number;
@@ -125,11 +125,11 @@ interface CollectTask {
 
 /** Asks about the state as it is now. */
 interface InspectTask {
-  readonly kind: 'checkpoint' | 'report';
+  readonly kind: 'stateHash' | 'report';
   readonly run: number;
 }
 
-export type Task = LoadTask | ApplyTask | ReadTask | SnapshotTask | RestoreTask | SwapTask | CollectTask | InspectTask;
+export type Task = LoadTask | ApplyTask | ReadTask | SnapshotTask | RestoreTask | CodeUpgradeTask | CollectTask | InspectTask;
 
 /** What `StateMachine.report` has returned; null without it, and the text of the error if it has failed. */
 export type Reports = Readonly<Record<string, unknown>> | string | null;
@@ -137,7 +137,7 @@ export type Reports = Readonly<Record<string, unknown>> | string | null;
 /** An `ApplyOutcome` on its way to the host. */
 export type FlatResults = [
   bytes: ArrayBuffer,
-  checkpoints: readonly Checkpoint[] | null,
+  stateHashes: readonly StateHash[] | null,
   thrown: readonly ThrownError[] | null,
   reports: Reports,
   ...sectionBytes: (number | null)[],
@@ -165,8 +165,8 @@ export interface LoadOutcome {
 export interface ApplyOutcome {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];
-  /** The checkpoints at the marks among these batches, the oldest first; null if there was no mark. */
-  readonly checkpoints: readonly Checkpoint[] | null;
+  /** The state hashes at the marks among these batches, the oldest first; null if there was no mark. */
+  readonly stateHashes: readonly StateHash[] | null;
   readonly thrown: readonly ThrownError[];
   readonly reports: Reports;
 }

@@ -29,7 +29,7 @@ import type {
   RestoreTask,
   SnapshotOutcome,
   SnapshotTask,
-  SwapTask,
+  CodeUpgradeTask,
   Task,
 } from './tasks.ts';
 
@@ -51,7 +51,7 @@ async function serve(mailbox: Mailbox): Promise<never> {
   const { port } = mailbox;
   for (;;) {
     const task = taskOf(await receive(mailbox)); // `await`, so that promises of the state machine do not pile up
-    const isLoading = task.kind === 'load' || task.kind === 'swap';
+    const isLoading = task.kind === 'load' || task.kind === 'codeUpgrade';
     const reply = isLoading ? { run: task.run, outcome: await whileServing(port, task) } : handle(task);
     // Output leaves the thread only while its event loop runs.
     if (process.stdout.writableLength > 0) await flushed(process.stdout);
@@ -68,7 +68,7 @@ const taskOf = (message: unknown): Task =>
 const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((resolve) => stream.write('', resolve));
 
 /** Loads code. Queries that come meanwhile are answered by the old state machine. */
-function whileServing(port: MessagePort, task: LoadTask | SwapTask): Promise<LoadOutcome> {
+function whileServing(port: MessagePort, task: LoadTask | CodeUpgradeTask): Promise<LoadOutcome> {
   endSnapshot();
   let answer: (message: unknown) => void;
   return new Promise<LoadOutcome>((resolve, reject) => {
@@ -80,7 +80,7 @@ function whileServing(port: MessagePort, task: LoadTask | SwapTask): Promise<Loa
       }
     };
     port.on('message', answer);
-    (task.kind === 'load' ? load(task) : swap(loaded(), task)).then(resolve, reject);
+    (task.kind === 'load' ? load(task) : upgradeCode(loaded(), task)).then(resolve, reject);
   }).finally(() => port.off('message', answer));
 }
 
@@ -133,8 +133,8 @@ function handle(task: Task): Reply {
       const outcome = nextBlock(machine, task);
       return { run, outcome, moved: 'block' in outcome ? outcome.block?.buffer : undefined };
     }
-    case 'checkpoint':
-      return { run, outcome: machine.checkpoint() };
+    case 'stateHash':
+      return { run, outcome: machine.stateHash() };
     case 'report':
       return { run, outcome: cloneable(machine.reports()) };
     case 'restore':
@@ -215,7 +215,7 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   return outcomeOf(machine);
 }
 
-async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
+async function upgradeCode(machine: Runner, task: CodeUpgradeTask): Promise<LoadOutcome> {
   const next = await create(task).catch(rethrowExplained).catch(textOf);
   if (typeof next === 'string') return outcomeOf(next);
   const name = nameOf(next);
@@ -227,7 +227,7 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
       );
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     let steps = 0;
-    machine.swap(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
+    machine.upgradeCode(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
     crashLocation.end();
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
@@ -253,10 +253,10 @@ const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'stri
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
-async function create({ kind, program, home, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
+async function create({ kind, program, home, services }: LoadTask | CodeUpgradeTask): Promise<StateMachine | string> {
   allowLateWork();
   try {
-    const factory = await loadProgram(program, home, kind === 'swap');
+    const factory = await loadProgram(program, home, kind === 'codeUpgrade');
     const machine = checked(factory, factoryArgumentOf(settingsTextOf(program)));
     return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {

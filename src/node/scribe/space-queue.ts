@@ -19,7 +19,7 @@ export interface FreeSpace {
 }
 
 /**
- * A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. But the checkpoints of an engine grow
+ * A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. But the state hashes of an engine grow
  * with its state and could use up the reserve, so they count as load.
  */
 const isHousekeeping = ({ kind, note }: Batch): boolean =>

@@ -8,7 +8,7 @@ import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';
-import { Checkpointer } from './replay/checkpointer.ts';
+import { StateHashWriter } from './replay/state-hash-writer.ts';
 import { ReplayGuard } from './replay/replay-guard.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { Services } from './services.ts';
@@ -24,8 +24,8 @@ export class BackgroundJobs {
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
   readonly guard: ReplayGuard;
-  /** Null for an engine, whose host has `EngineCheckpoints` instead. */
-  readonly checkpointer: Checkpointer | null;
+  /** Null for an engine, whose host has `EngineStateHashes` instead. */
+  readonly stateHashWriter: StateHashWriter | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
   readonly #ending = new AbortController();
@@ -42,22 +42,22 @@ export class BackgroundJobs {
       peers,
       signal,
       alarms: options.alarms.until(signal),
-      transferLeadership: (to) => (this.checkpointer ?? parts.driver).transferLeadership(to),
+      transferLeadership: (to) => (this.stateHashWriter ?? parts.driver).transferLeadership(to),
     };
     this.#worker = worker;
     const guard = new ReplayGuard(worker);
     this.guard = guard;
-    this.checkpointer =
+    this.stateHashWriter =
       host.copy !== null
         ? null
-        : new Checkpointer(worker, guard, {
+        : new StateHashWriter(worker, guard, {
             isHeld: () => this.deploys.holdsWrites,
             takeSnapshot: () =>
               this.snapshots.status.logBytes === null
                 ? null
                 : this.snapshots.urgently(() => this.snapshots.takeApplied()),
           });
-    this.snapshots = new Snapshots(worker, guard, this.checkpointer);
+    this.snapshots = new Snapshots(worker, guard, this.stateHashWriter);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
@@ -70,13 +70,13 @@ export class BackgroundJobs {
   }
 
   get holdsWrites(): boolean {
-    return this.deploys.holdsWrites || this.checkpointer?.holdsWrites === true;
+    return this.deploys.holdsWrites || this.stateHashWriter?.holdsWrites === true;
   }
 
-  /** Null if no service has anything to flush. A checkpoint comes first, so that a copy of the log has one for its last commands. */
+  /** Null if no service has anything to flush. A state hash comes first, so that a copy of the log has one for its last commands. */
   flush(): Promise<unknown> | null {
     if (!this.services.canFlush) return null;
-    return this.checkpointer?.checkpointNow().then(() => this.services.flush()) ?? this.services.flush();
+    return this.stateHashWriter?.logStateHashNow().then(() => this.services.flush()) ?? this.services.flush();
   }
 
   /** Resolves when no second copy of the state is left. */

@@ -22,8 +22,8 @@ import {
   encodeWithBody,
   MAX_RESULTS_BYTES,
   type Settings,
-  type SwapPreview,
-  type SwapStep,
+  type DryRunResult,
+  type CodeUpgradeStep,
 } from '../../wire/client-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';
@@ -62,9 +62,9 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
-  swap(to: OfferedCode, step: SwapStep, condition?: Uint8Array): Promise<void>;
-  /** See `previewCode`. */
-  preview(to: OfferedCode, query: Uint8Array): Promise<SwapPreview>;
+  upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
+  /** See `dryRunWithQuery`. */
+  dryRun(to: OfferedCode, query: Uint8Array): Promise<DryRunResult>;
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
@@ -192,9 +192,9 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         () => answer({ kind: 'skipped', request }),
         (error: unknown) => refuse(request, error),
       );
-    } else if (message.kind === 'swap') {
-      swap(backend, message).then(
-        (preview) => answer({ kind: 'swapped', request, ...(preview && { preview }) }),
+    } else if (message.kind === 'codeUpgrade') {
+      upgradeCode(backend, message).then(
+        (dryRunResult) => answer({ kind: 'codeUpgraded', request, ...(dryRunResult && { dryRunResult }) }),
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'takeSnapshot') {
@@ -253,18 +253,18 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   });
 }
 
-/** Carries out one step of an operator's change of code. Only a dry run resolves with a preview. */
-async function swap(
+/** Carries out one step of an operator's change of code. Only a dry run with a query resolves with a result. */
+async function upgradeCode(
   backend: ClientBackend,
-  message: Extract<ClientRequest, { kind: 'swap' }>,
-): Promise<SwapPreview | undefined> {
+  message: Extract<ClientRequest, { kind: 'codeUpgrade' }>,
+): Promise<DryRunResult | undefined> {
   const settings = message.settings && Buffer.from(message.settings).toString();
   if (settings !== undefined && !isEncodedSettings(settings))
-    throw new ScriptoriumError('BAD_OPTION', 'the settings of a swap must be a JSON object with sorted keys');
+    throw new ScriptoriumError('BAD_OPTION', 'the settings of a code upgrade must be a JSON object with sorted keys');
   const isPlaceholder = settings !== undefined && message.query?.length === 0;
   const query = message.query === undefined || isPlaceholder ? undefined : new Uint8Array(message.query);
   const code = { ...message.code, settings };
-  if (message.step === 'try' && query !== undefined) return await backend.preview(code, query);
-  await backend.swap(code, message.step, query);
+  if (message.step === 'try' && query !== undefined) return await backend.dryRun(code, query);
+  await backend.upgradeCode(code, message.step, query);
   return undefined;
 }

@@ -65,19 +65,19 @@ export interface EngineServer {
    */
   copy(): Promise<StateCopy>;
   /**
-   * Lets the workers notice if their states differ; a server has both this and `verifyCheckpoint`, or neither. It is called on the
+   * Lets the workers notice if their states differ; a server has both this and `verifyStateHash`, or neither. It is called on the
    * leader about a second after a change, if there are other workers. It hashes the whole state, at once or part by part, and gives the
-   * hashes to `EngineLog.appendCheckpoint`. It resolves when it has done so, and need not settle if the lead is lost. It is not called
+   * hashes to `EngineLog.appendStateHash`. It resolves when it has done so, and need not settle if the lead is lost. It is not called
    * again meanwhile in the same term. A rejection shows as `failing-job`, and the call is repeated.
    */
-  logCheckpoints?(): Promise<void>;
+  logStateHashes?(): Promise<void>;
   /**
-   * Compares the state with hashes that another server has given to `EngineLog.appendCheckpoint`. It is called when `apply` has ended
-   * for all entries up to that checkpoint, and before it gets a later one. Resolves with null if they match, or if it cannot tell.
+   * Compares the state with hashes that another server has given to `EngineLog.appendStateHash`. It is called when `apply` has ended
+   * for all entries up to that state hash, and before it gets a later one. Resolves with null if they match, or if it cannot tell.
    * Otherwise it resolves with what differs, such as `'a key in database 0'`. The status shows that text, so it must not quote users'
    * data. The worker then stops serving, and builds a new server from a snapshot of the leader. A rejection counts as a death.
    */
-  verifyCheckpoint?(hashes: Uint8Array): Promise<string | null>;
+  verifyStateHash?(hashes: Uint8Array): Promise<string | null>;
   /** The last call, also after a death. It must not reject. */
   stop(): Promise<void>;
 }
@@ -92,8 +92,8 @@ export interface EngineBatch {
   readonly entries: Iterable<Uint8Array>;
   /** True if an operator has ordered that it must not take effect, since servers die over it. */
   readonly isSkipped: boolean;
-  /** True if this batch is a checkpoint, which has no `entries`. A leader learns from it that its checkpoint is committed. */
-  readonly isCheckpoint: boolean;
+  /** True if this batch is a state hash, which has no `entries`. A leader learns from it that its state hash is committed. */
+  readonly isStateHash: boolean;
   /** What a copy of the state after this batch stands for. `base.id.index` is its last entry. */
   readonly base: SnapshotBase;
 }
@@ -128,11 +128,11 @@ export interface EngineLog {
   append(term: Term, entry: Uint8Array): boolean;
   /**
    * Like `append`, for hashes of the state after exactly the entries that were appended so far. Their format is the engine's own. The
-   * other servers get them in `verifyCheckpoint`. Throws TOO_LARGE for more than MAX_ENTRY_BYTES less 16 bytes.
+   * other servers get them in `verifyStateHash`. Throws TOO_LARGE for more than MAX_ENTRY_BYTES less 16 bytes.
    */
-  appendCheckpoint(term: Term, hashes: Uint8Array): boolean;
-  /** Has `logCheckpoints` called soon, because the leader's state may have changed although it has appended no entry. */
-  requestCheckpoints(): void;
+  appendStateHash(term: Term, hashes: Uint8Array): boolean;
+  /** Has `logStateHashes` called soon, because the leader's state may have changed although it has appended no entry. */
+  requestStateHashes(): void;
   /** Resolves when all entries are applied that were committed before the call, by whichever leader. Rejects without a leader or quorum. */
   catchUp(): Promise<void>;
 }

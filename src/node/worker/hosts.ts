@@ -6,7 +6,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import type { Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
+import type { Index, MachineCode, SnapshotBase, CodeUpgrade } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
 import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
 import { encodeResults } from '../../wire/results.ts';
@@ -30,14 +30,14 @@ import {
 } from './engine.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
-import { EngineCheckpoints } from './replay/engine-checkpoints.ts';
+import { EngineStateHashes } from './replay/engine-state-hashes.ts';
 import { NODE_MAJOR } from './replay/node-version.ts';
 import type { EngineGuard, RunningWorker, StateHost } from './running-worker.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;
 const SERVER_METHODS = ['restore', 'begin', 'apply', 'changed', 'copy', 'stop'] as const;
-const CHECKPOINT_METHODS = ['logCheckpoints', 'verifyCheckpoint'] as const;
+const STATE_HASH_METHODS = ['logStateHashes', 'verifyStateHash'] as const;
 const STRING = rule('a string', (value) => typeof value === 'string');
 const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
@@ -68,7 +68,7 @@ class ThreadHost extends MachineHost implements StateHost {
     return await new ThreadHost(options, library, crashes).loaded();
   }
 
-  get naming(): Swap {
+  get naming(): CodeUpgrade {
     return namedOn(NODE_MAJOR, namingCommand(this.machineName, this.code));
   }
 
@@ -87,7 +87,7 @@ class ThreadHost extends MachineHost implements StateHost {
     const memory = new MemoryWatch({ peers, log, alarms, host: this, followers, transferLeadership });
     signal.addEventListener('abort', () => memory.stop());
     // The status then tells of the restored state, also if no mark follows. If the thread dies first, its crash tells of that.
-    if (start !== null) this.checkpoint().catch(() => {});
+    if (start !== null) this.stateHash().catch(() => {});
   }
 
   changed(): void {}
@@ -115,8 +115,8 @@ class EngineHost implements StateHost {
   #services: MachineHost['observer'] = null;
   /** Both are null until `begin`. */
   #driver: WorkerDriver | null = null;
-  #checkpoints: EngineCheckpoints | null = null;
-  /** Set while batches wait for a checkpoint to be verified. It resolves when the server may get later ones. */
+  #stateHashes: EngineStateHashes | null = null;
+  /** Set while batches wait for a state hash to be verified. It resolves when the server may get later ones. */
   #verifying: Promise<void> | null = null;
 
   private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
@@ -140,8 +140,8 @@ class EngineHost implements StateHost {
     checkArgument('the version of the server that machine.start returns', server?.version, STRING);
     for (const name of SERVER_METHODS)
       checkArgument(`${name} of the server that machine.start returns`, server[name], FUNCTION);
-    if (server.logCheckpoints !== undefined || server.verifyCheckpoint !== undefined)
-      for (const name of CHECKPOINT_METHODS)
+    if (server.logStateHashes !== undefined || server.verifyStateHash !== undefined)
+      for (const name of STATE_HASH_METHODS)
         checkArgument(`${name} of the server that machine.start returns`, server[name], FUNCTION);
     host = new EngineHost(engine.name, server, crashes, crash.signal);
     return host;
@@ -151,7 +151,7 @@ class EngineHost implements StateHost {
     return this.#running.isNamed;
   }
 
-  get naming(): Swap {
+  get naming(): CodeUpgrade {
     return namingCommand(this.machineName);
   }
 
@@ -190,8 +190,8 @@ class EngineHost implements StateHost {
     this.#base = start;
     this.#services = services;
     this.#driver = worker.driver;
-    this.#checkpoints = new EngineCheckpoints(worker, guard, this.#server);
-    this.#server.begin(engineLog(worker.driver, this, start, this.#checkpoints));
+    this.#stateHashes = new EngineStateHashes(worker, guard, this.#server);
+    this.#server.begin(engineLog(worker.driver, this, start, this.#stateHashes));
   }
 
   changed(): void {
@@ -201,7 +201,7 @@ class EngineHost implements StateHost {
   requestReport(): void {}
 
   /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
-  async swap(command: Swap, index: Index): Promise<void> {
+  async upgradeCode(command: CodeUpgrade, index: Index): Promise<void> {
     if (this.#running.obeys(command, index)) throw this.#foreign(index);
   }
 
@@ -241,10 +241,10 @@ class EngineHost implements StateHost {
     return this.#server.stop();
   }
 
-  /** Calls of `apply` may overlap. But a server must not get an entry behind a checkpoint before it has verified that checkpoint. */
+  /** Calls of `apply` may overlap. But a server must not get an entry behind a state hash before it has verified that state hash. */
   #applyInOrder(batches: readonly MachineBatch[], given: readonly EngineBatch[]): Promise<void> {
-    const hasCheckpoint = batches.some((batch) => this.#hashesToVerify(batch) !== undefined);
-    if (!hasCheckpoint && this.#verifying === null) return this.#server.apply(given);
+    const hasStateHash = batches.some((batch) => this.#hashesToVerify(batch) !== undefined);
+    if (!hasStateHash && this.#verifying === null) return this.#server.apply(given);
     const turn = Promise.resolve(this.#verifying).then(() => this.#applyAndVerify(batches, given));
     this.#verifying = turn;
     return turn.then(() => {
@@ -261,12 +261,12 @@ class EngineHost implements StateHost {
         throw new ScriptoriumError('CLOSED', 'the worker has stopped', { outcome: 'unknown' });
       await this.#server.apply(given.slice(from, position + 1));
       from = position + 1;
-      if (hashes !== undefined) await this.#checkpoints?.compare(batch.firstIndex, hashes);
+      if (hashes !== undefined) await this.#stateHashes?.compare(batch.firstIndex, hashes);
     }
   }
 
   #hashesToVerify({ engineHashes, term }: MachineBatch): Uint8Array | undefined {
-    return engineHashes !== undefined && this.#checkpoints?.mustVerify(term) === true ? engineHashes : undefined;
+    return engineHashes !== undefined && this.#stateHashes?.mustVerify(term) === true ? engineHashes : undefined;
   }
 
   #blame(index: Index | null): void {
@@ -279,8 +279,8 @@ class EngineHost implements StateHost {
     if (section !== null && !this.isNamed) throw this.#foreign(firstIndex);
     this.#base = baseAfter(batch, this.#base);
     const entries = section === null ? [] : iterateEntries(section);
-    const isCheckpoint = batch.engineHashes !== undefined;
-    return { firstIndex, term, entries, isSkipped: skipped !== undefined, isCheckpoint, base: this.#base };
+    const isStateHash = batch.engineHashes !== undefined;
+    return { firstIndex, term, entries, isSkipped: skipped !== undefined, isStateHash, base: this.#base };
   }
 
   #foreign(index: Index): ScriptoriumError {
@@ -296,7 +296,7 @@ function engineLog(
   driver: WorkerDriver,
   host: StateHost,
   start: SnapshotBase | null,
-  checkpoints: EngineCheckpoints,
+  stateHashes: EngineStateHashes,
 ): EngineLog {
   const { core } = driver;
   return {
@@ -320,8 +320,8 @@ function engineLog(
         settle,
       });
     },
-    appendCheckpoint: (term, hashes) => checkpoints.append(term, hashes),
-    requestCheckpoints: () => checkpoints.request(),
+    appendStateHash: (term, hashes) => stateHashes.append(term, hashes),
+    requestStateHashes: () => stateHashes.request(),
     catchUp: () =>
       new Promise((resolve, reject) => driver.read(BARRIER, CATCH_UP_MILLIS, { resolve: () => resolve(), reject })),
   };

@@ -161,7 +161,7 @@ export class WorkerIncarnation {
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
-    await (this.#jobs?.checkpointer?.retire() ?? this.#driver?.transferLeadership());
+    await (this.#jobs?.stateHashWriter?.retire() ?? this.#driver?.transferLeadership());
   }
 
   /** See `TicketReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
@@ -333,8 +333,8 @@ export class WorkerIncarnation {
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
-      preview: (to, query) => this.#withJobs(({ deploys }) => deploys.preview(to, query)),
-      swap: (to, step, condition) => this.#withJobs(({ deploys }) => deploys.swap(to, step, condition)),
+      dryRun: (to, query) => this.#withJobs(({ deploys }) => deploys.dryRun(to, query)),
+      upgradeCode: (to, step, condition) => this.#withJobs(({ deploys }) => deploys.upgradeCode(to, step, condition)),
       status: () => statusOf(this.#options, this),
       usage: () => ({
         ...processTimes(),

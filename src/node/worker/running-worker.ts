@@ -3,7 +3,7 @@
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { ScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Incarnation, Index, MachineCode, SnapshotBase, Swap } from '../../core/types.ts';
+import type { Incarnation, Index, MachineCode, SnapshotBase, CodeUpgrade } from '../../core/types.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
 import type { Program } from '../machine/code.ts';
 import type { MachineHost } from '../machine/host.ts';
@@ -28,7 +28,7 @@ export interface RunningWorker {
   readonly alarms: Alarms;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
-  /** See `Checkpointer.transferLeadership`. */
+  /** See `StateHashWriter.transferLeadership`. */
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** As if a client had asked for it. */
   changeMembers(change: MembershipChange): Promise<void>;
@@ -38,20 +38,20 @@ export interface RunningWorker {
 
 /** The part of `ReplayGuard` that the host of an engine needs. */
 export interface EngineGuard {
-  /** The engine has found that its state differs from the checkpoint in `entry`. `what` says in what, without users' data. */
+  /** The engine has found that its state differs from the state hash in `entry`. `what` says in what, without users' data. */
   engineDiffers(entry: Index, what: string): void;
 }
 
 /** What holds the state of a worker: the thread of a state machine, or the server of an engine. */
 export interface StateHost
-  extends Omit<ApplyTarget, 'swap'>,
+  extends Omit<ApplyTarget, 'upgradeCode'>,
     Readonly<Pick<MachineHost, 'machineName' | 'isNamed' | 'code' | 'loggedCode' | 'requiredServices'>>,
     Pick<
       MachineHost,
-      'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'swap' | 'restore' | 'stop'
+      'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'upgradeCode' | 'restore' | 'stop'
     > {
   /** The first order in a log, which says what the log is for. */
-  readonly naming: Swap;
+  readonly naming: CodeUpgrade;
   /** Why the state could not serve a client now; null if it could. */
   readonly whyNotReady: string | null;
   /** The error for a command of the worker's clients; null if the state takes them. */

@@ -65,10 +65,10 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
   const node = `${path}/node`;
   const what = `run this package with ${facts.node === null ? 'a copy of this Node; install one there' : 'its Node'}`;
   outputOf(what, await host.run(sh`cd ${path} && ${node} -e ${LOAD_ADDON}`), 'NOT_BUILT');
-  const trial = sh`cd ${path} && for role in scribe worker; do
+  const checkSettings = sh`cd ${path} && for role in scribe worker; do
     ${node} ${PROGRAM} $role --print-config --config settings.toml || exit
   done`;
-  outputOf('use the settings', await host.run(trial), 'BAD_OPTION');
+  outputOf('use the settings', await host.run(checkSettings), 'BAD_OPTION');
 }
 
 /** Makes the commands of a host run this release, and its servers too when they start. */

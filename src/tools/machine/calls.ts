@@ -1,6 +1,6 @@
 /** A user's state machine, and the calls that load it. They must never reach a running cluster unless the user allows it. */
 import { pathToFileURL } from 'node:url';
-import { loadSequences, Trials } from '../../apps/testing/check/trials.ts';
+import { loadSequences, CheckerThread } from '../../apps/testing/check/checker-thread.ts';
 import { releaseOf } from '../../apps/typed/release/release.ts';
 import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
@@ -29,7 +29,7 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
   const given = await importCalls(callsText);
   const setup = { bundle, commonJs: null, home: module.href, callsText };
   const copy = () =>
-    new Trials<Parameters<Run>[0], Awaited<ReturnType<Run>>>(setup, new URL('./thread.js', import.meta.url));
+    new CheckerThread<Parameters<Run>[0], Awaited<ReturnType<Run>>>(setup, new URL('./thread.js', import.meta.url));
   await using first = copy();
   const { typed, canSnapshot } = await first.description;
   const commands = commandInputs(typed, given.commands, DRAWN_INPUTS, seed);

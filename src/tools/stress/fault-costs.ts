@@ -67,7 +67,7 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
   clock: { is: 'a clock jumps', ...NOTHING },
   'clock-step': { is: 'all clocks step forward', ...NOTHING },
   snapshot: { is: 'the state is stored and the log shortened', ...ELECTION },
-  swap: {
+  'upgrade-code': {
     is: 'the state machine gets new code',
     waitsFor: 'the new code to take over the state',
     remedy: 'a smaller state',
@@ -104,7 +104,7 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
   'power-loss': { is: 'disks lose what was not synced', ...START },
 } satisfies Record<FaultName, unknown>;
 
-/** Such as `swap: the state machine gets new code`. What is no planned fault is an outage that was only seen. */
+/** Such as `upgrade-code: the state machine gets new code`. What is no planned fault is an outage that was only seen. */
 export const meaningOf = (fault: string): string => `${fault}: ${FAULTS[fault]?.is ?? 'no write is acknowledged'}`;
 
 const explanationOf = (fault: string): Explanation => FAULTS[fault] ?? UNKNOWN;

@@ -164,9 +164,9 @@ export const FAULTS = {
     await restart(cluster, [id]);
     return `taken; ${id} started again from it`;
   },
-  swap: async (cluster, random) => {
+  'upgrade-code': async (cluster, random) => {
     const version = newVersion(random);
-    await command(cluster, 'swap', '--machine', writeMachine(cluster.machineDirectory, version));
+    await command(cluster, 'upgrade-code', '--machine', writeMachine(cluster.machineDirectory, version));
     return `the code is store-${version}.mjs now`;
   },
   deploy: async (cluster, random) => {
@@ -286,7 +286,7 @@ const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
   copy: "this tool cannot put a node's thread on another network",
 };
 
-const NEED_SNAPSHOTS = ['snapshot', 'swap', 'deploy', 'snapshot-rot', 'sick-scribe', ...ARCHIVE_FAULTS];
+const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 'sick-scribe', ...ARCHIVE_FAULTS];
 
 /** Why a fault cannot be made in this kind of cluster, or null. */
 export function whyUnfit(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {

@@ -7,8 +7,8 @@ import { until } from '../cluster/until.ts';
 /** Each snapshot begins with these bytes, by which a fault finds it on a disk. The code itself must not contain them. */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
-/** A trial yields the processor to the clients, so under their full load it takes minutes. */
-const TRIAL_MILLIS = 600_000;
+/** A dry run yields the processor to the clients, so under their full load it takes minutes. */
+const DRY_RUN_MILLIS = 600_000;
 
 const moduleText = (version: number): string => `import createStore from './base.mjs';
 import { release } from './release.mjs';
@@ -76,8 +76,8 @@ export async function rollOut(cluster: Cluster, number: number, isLossy = false)
   const outcome = async (): Promise<string | null | undefined> => {
     const status = await cluster.workerStatus((await cluster.leader()).id);
     if (status?.code === status?.startedCode && status !== undefined) return null;
-    // A trial that has failed only because the machine is busy is repeated.
+    // A dry run that has failed only because the machine is busy is repeated.
     return isLossy ? (status?.deploy?.refusal ?? undefined) : undefined;
   };
-  return await until(`release ${number} to run, or to be refused`, outcome, TRIAL_MILLIS);
+  return await until(`release ${number} to run, or to be refused`, outcome, DRY_RUN_MILLIS);
 }

@@ -24,7 +24,7 @@ import {
   type PackRange,
   type ReplayNote,
   type RestoreMark,
-  type Swap,
+  type CodeUpgrade,
   type Term,
 } from '../../core/types.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
@@ -63,7 +63,7 @@ const SECTION_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
 /** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
-const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap', 'synthetic', 'body', 'plan'];
+const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'codeUpgrade', 'synthetic', 'body', 'plan'];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 
@@ -193,15 +193,15 @@ export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
   };
 }
 
-const SWAP: Codec<Swap> = struct({
+const CODE_UPGRADE: Codec<CodeUpgrade> = struct({
   from: MACHINE_CODE,
   to: MACHINE_CODE,
   replays: SET,
 });
 
 /** Encodes the order to replace the state machine. Its only entry names both modules. */
-export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
-  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, section: encodeEntry(SWAP.encode(swap)) }), swap };
+export function encodeCodeUpgradeBatch(place: BatchPlace, codeUpgrade: CodeUpgrade): Batch {
+  return { ...encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section: encodeEntry(CODE_UPGRADE.encode(codeUpgrade)) }), codeUpgrade };
 }
 
 export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {
@@ -239,7 +239,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const note = kind === 'synthetic' && count === 1 ? noteIn(batchSection(batch.bytes)) : undefined;
   if (note !== undefined) return { ...batch, note };
   if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
-  if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
+  if (kind === 'codeUpgrade') return { ...batch, codeUpgrade: readCodeUpgrade(batch) };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
 }
 
@@ -287,8 +287,8 @@ function readSkipped(batch: Batch): Index {
   return skipped;
 }
 
-function readSwap(batch: Batch): Swap {
-  return asBadBatch(() => SWAP.decode(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
+function readCodeUpgrade(batch: Batch): CodeUpgrade {
+  return asBadBatch(() => CODE_UPGRADE.decode(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
 }
 
 function readLoggedConfiguration(batch: Batch): Configuration {

@@ -9,8 +9,8 @@ import { ENTRY_HEADER_BYTES, encodeEntry } from './entries.ts';
 
 const MAGIC = Buffer.from('SREPLAY1');
 const MAX_DIGEST_BYTES = 128;
-/** The most that an engine may put into one checkpoint. The rest of the entry is left for the header of the note. */
-export const MAX_CHECKPOINT_BYTES = MAX_ENTRY_BYTES - 16;
+/** The most that an engine may put into one state hash. The rest of the entry is left for the header of the note. */
+export const MAX_STATE_HASH_BYTES = MAX_ENTRY_BYTES - 16;
 
 /** UTF-16, since a digest may be any string, and must come back as it was. */
 const DIGEST = bytes(u16, MAX_DIGEST_BYTES).convert(
@@ -18,11 +18,11 @@ const DIGEST = bytes(u16, MAX_DIGEST_BYTES).convert(
   (digest) => Buffer.from(digest, 'utf16le'),
 );
 
-const NOTE: Codec<ReplayNote> = union(choice(['mark', 'checkpoint', 'snapshot', 'engine']), {
+const NOTE: Codec<ReplayNote> = union(choice(['mark', 'stateHash', 'snapshot', 'engine']), {
   mark: struct({ nodeMajor: u16 }),
-  checkpoint: struct({ index: u64, results: u32, digest: nullable(DIGEST) }),
+  stateHash: struct({ index: u64, results: u32, digest: nullable(DIGEST) }),
   snapshot: struct({ index: u64 }),
-  engine: struct({ hashes: bytes(u32, MAX_CHECKPOINT_BYTES) }),
+  engine: struct({ hashes: bytes(u32, MAX_STATE_HASH_BYTES) }),
 });
 
 export const encodeNoteSection = (note: ReplayNote): Uint8Array =>

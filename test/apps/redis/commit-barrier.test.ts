@@ -37,7 +37,7 @@ class World {
       firstEntry: Uint8Array.of(1),
       askOffset: () => this.#askOffset(),
       append: (entry) => this.hasSpace && this.#appended.push({ entry, moment: this.#moment++ }) > 0,
-      appendCheckpoint: () => assert.fail('no mark here has a checkpoint'),
+      appendStateHash: () => assert.fail('no mark here has a state hash'),
       confirm: () =>
         new Promise((resolve) => {
           const moment = this.#moment++;

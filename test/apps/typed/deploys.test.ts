@@ -1,4 +1,4 @@
-/** `swap --dry-run` with a real bundler and real threads. The scenario `typedDeploys` has further slips. */
+/** `upgrade-code --dry-run` with a real bundler and real threads. The scenario `typedDeploys` has further slips. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ test('code under which a recent call fails is refused, and a dry run shows its s
   writeFileSync(next, SECOND.replace('it.balance', 'null'));
   const place = ['--cluster', join(home, 'cluster.json')];
   writeFileSync(place[1]!, JSON.stringify(cluster.file));
-  const dryRun = (...flags: string[]) => scriptorium('swap', '--dry-run', '--machine', next, ...flags, ...place);
+  const dryRun = (...flags: string[]) => scriptorium('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
   const refused = await dryRun();
   assert.equal(refused.code, 5, refused.stderr);
   assert.match(
@@ -38,5 +38,5 @@ test('code under which a recent call fails is refused, and a dry run shows its s
   );
   assert.deepEqual([(await readState(worker, LONG)).version, await queries.cents!('ada', LONG)], [1, 500]);
   for (const kind of [TYPED_QUERY.probe, TYPED_QUERY.fit, TYPED_QUERY.outline])
-    await assert.rejects(worker.read(Uint8Array.of(kind)), /only the trial/);
+    await assert.rejects(worker.read(Uint8Array.of(kind)), /only the dry run/);
 });

@@ -123,8 +123,8 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       await using client = await Client.connect({ workers: [follower.address] });
       await assert.rejects(client.propose(Buffer.of(3)), { code: 'BAD_OPTION', outcome: 'not-executed' });
       await assert.rejects(client.read(Buffer.of(3)), { code: 'BAD_OPTION' });
-      const swap = ['swap', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
-      await assertRefused(swap, { exit: 2, code: 'BAD_OPTION', reason: /run Redis/ });
+      const upgradeCode = ['upgrade-code', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
+      await assertRefused(upgradeCode, { exit: 2, code: 'BAD_OPTION', reason: /run Redis/ });
     });
 
     await context.test('R25: new workers get the state from a snapshot and the log after it', async () => {

@@ -9,7 +9,7 @@ import {
   takeStep,
   verify,
   without,
-} from '../../../src/apps/redis/digests/checkpoints.ts';
+} from '../../../src/apps/redis/digests/state-hashes.ts';
 import { Control } from '../../../src/apps/redis/process/control.ts';
 import { WORKER_USER } from '../../../src/apps/redis/process/login.ts';
 import { connectWhenUp, startServer } from '../../../src/apps/redis/process/server.ts';

@@ -42,7 +42,7 @@ test('a server that differs is built again, and serves nobody meanwhile', NEEDS_
 
     await context.test('a write that is not replicated', async () => {
       await hide(client, "redis.call('SET', 'colour', 'red')");
-      assert.match(await whyRebuilt(cluster, follower.id, /checkpoint/), /entry \d+ in a key in database 0$/);
+      assert.match(await whyRebuilt(cluster, follower.id, /stateHash/), /entry \d+ in a key in database 0$/);
       assert.match(cluster.process(follower.id).output, DIFFERS);
       await sameState(cluster);
       assert.match(cluster.process(follower.id).output, /the key .{1,2}colour/);
@@ -117,13 +117,13 @@ function randomCommand(): string[] {
     .split(' ');
 }
 
-test('no false alarm under load, and no checkpoints without writes', NEEDS_REDIS, () =>
+test('no false alarm under load, and no state hashes without writes', NEEDS_REDIS, () =>
   withCluster(withEngine({ scribes: 1, workerFlags: ['--election-timeout-millis', '5000'] }), async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const scribes = cluster.scribes.map(({ address }) => address);
     let passCount = 0;
     let readTo = { index: 0, term: 0 };
-    /** Each pass ends with one checkpoint of the last database, which has a single key. */
+    /** Each pass ends with one state hash of the last database, which has a single key. */
     const passes = async (): Promise<number> => {
       for await (const batch of readClusterLog({ clusterId: cluster.clusterId }, scribes, readTo)) {
         if (batch.note?.kind === 'engine' && Buffer.from(batch.note.hashes).includes('"database":9')) passCount++;

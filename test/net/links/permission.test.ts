@@ -46,7 +46,7 @@ test('N09: a scribe only looks, a client also writes, and only admins and worker
   for (const kind of [
     'changeMembers',
     'skip',
-    'swap',
+    'codeUpgrade',
     'takeSnapshot',
     'proposeSynthetic',
     'override',

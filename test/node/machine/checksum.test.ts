@@ -21,14 +21,14 @@ function runnerAfter(...results: (string | Error)[]): Runner {
   return runner;
 }
 
-const checksumOf = (...results: (string | Error)[]): number => runnerAfter(...results).checkpoint().results;
+const checksumOf = (...results: (string | Error)[]): number => runnerAfter(...results).stateHash().results;
 
 test('the checksum begins where the log first names a version of Node.js, and goes on at later marks', () => {
   const afterMark = (result: string, nodeMajor: number): number => {
     const runner = Object.assign(runnerAfter(result), { nodeMajor });
     const mark = { ...batch(2, ''), sectionBytes: null, nodeMajor: 24 };
     runner.apply({ kind: 'apply', run: 2, batches: [mark], bytes: new Uint8Array(0) });
-    return runner.checkpoint().results;
+    return runner.stateHash().results;
   };
   assert.equal(afterMark('a', 0), afterMark('b', 0));
   assert.notEqual(afterMark('a', 20), afterMark('b', 20));
@@ -45,14 +45,14 @@ test('of a thrown error only the code counts, and the results around it do', () 
 });
 
 test('that a typed command has failed counts, but not in which words', async () => {
-  const checkpointAfter = async (text: string) => {
+  const stateHashAfter = async (text: string) => {
     const host = await startHost({ module: new URL('./machines/coins.js', import.meta.url) });
     const writer = new EntryWriter();
     writer.append(encodeCalls(TYPED_COMMAND.calls, [{ name: 'parse', key: '', input: encodeValue(text) }]));
     await host.apply([{ ...batch(1), ...writer.take() }]);
-    return await host.checkpoint();
+    return await host.stateHash();
   };
-  const [failed, reworded, passed] = await Promise.all(['{"a":1,}', '', '1'].map(checkpointAfter));
+  const [failed, reworded, passed] = await Promise.all(['{"a":1,}', '', '1'].map(stateHashAfter));
   assert.deepEqual(reworded, failed);
   assert.notDeepEqual(passed, failed);
 });

@@ -39,9 +39,9 @@ test('the typed runtime answers for a bundle of each version that it loads as th
 test('a log of another version is refused', async () => {
   const { name, version, module } = KEY_VALUE_STORE;
   const host = await MachineHost.start({ name, version, module });
-  const swapping = host.swap(namingCommand(name, { file: name, hash: hashOfVersion(version - 1) }), 2);
+  const upgrading = host.upgradeCode(namingCommand(name, { file: name, hash: hashOfVersion(version - 1) }), 2);
   await assert.rejects(
-    swapping.finally(() => host.stop()),
+    upgrading.finally(() => host.stop()),
     { code: 'CODE_MISSING', message: /is for version \d+ of/ },
   );
 });

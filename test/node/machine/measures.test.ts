@@ -36,7 +36,7 @@ test('M15: garbage does not count as memory that the state needs, and what was r
   assert.ok(share() < 1 / 2, `${share()} of the heap is needed, as it says`);
 });
 
-test('M14: a checkpoint is made at each mark and nowhere else, however the entries come to a worker', async () => {
+test('M14: a state hash is made at each mark and nowhere else, however the entries come to a worker', async () => {
   const mark = (index: number): MachineBatch => ({ ...batch(index, 12_000, ''), section: null, nodeMajor: 24 });
   const log = [batch(1, 10_100, 'a'), mark(2), batch(3, 12_000, 'b', 'c'), mark(5), batch(6, 14_000, 'd')];
   const oneByOne = await start();
@@ -55,7 +55,7 @@ test('M14: a checkpoint is made at each mark and nowhere else, however the entri
 
 test('digests from before the log has named its code are forgotten: they stand for the initial state of other code', async () => {
   const host = await start();
-  await host.checkpoint();
+  await host.stateHash();
   assert.equal(host.digests.length, 1);
   await host.replace(host.library.own, 1, true);
   assert.deepEqual(host.digests, []);

@@ -8,7 +8,7 @@ import { namingCommand } from '../../../src/node/machine/code.ts';
 import { CodeLibrary } from '../../../src/node/machine/programs/library.ts';
 import { Applier } from '../../../src/node/worker/apply/applier.ts';
 import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
-import { encodeBatch, encodeSwapBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeBatch, encodeCodeUpgradeBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { startHost } from '../machine/hosts.ts';
@@ -74,7 +74,7 @@ const TALLIES = await Promise.all(
 const tally = (version: number) => TALLIES[version - 1]!.own;
 
 for (const isSkipped of [false, true]) {
-  test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
+  test(`M07: a code upgrade is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
     const host = await startHost({ module: TALLY });
     const poison = new PoisonEntries();
     if (isSkipped) poison.skip(2);
@@ -96,7 +96,7 @@ for (const isSkipped of [false, true]) {
         failed: reject,
       });
       const place = { term: 1, firstIndex: 2, timestampMillis: 1 };
-      started.push([command(1, 'x'), encodeSwapBatch(place, { from: tally(1), to: tally(2) }), command(3, 'x')]);
+      started.push([command(1, 'x'), encodeCodeUpgradeBatch(place, { from: tally(1), to: tally(2) }), command(3, 'x')]);
     });
     assert.deepEqual(answers, ['1 1', isSkipped ? '1 2' : '2 2']);
     assert.equal(host.loggedCode?.file ?? null, isSkipped ? null : 'tally-2.js');
@@ -126,26 +126,26 @@ test('M07: a worker does not go on with a log that was written for other code th
   const host = await startHost({ module: TALLY });
   const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
   const absent = { file: 'tally-9.js', hash: tally(2).hash };
-  await assert.rejects(host.swap({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
+  await assert.rejects(host.upgradeCode({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
   await assert.rejects(
-    host.swap({ from: tally(1), to: absent }, 7),
+    host.upgradeCode({ from: tally(1), to: absent }, 7),
     missing(/tally-9\.js .* start a worker with that module/),
   );
   const changed = { file: 'tally-2.js', hash: tally(1).hash.replace(/^./, 'x') };
-  await assert.rejects(host.swap({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
+  await assert.rejects(host.upgradeCode({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
 });
 
 test('M07: a worker does not go on with a log that is for another state machine', async () => {
   const host = await startHost({ module: TALLY });
   assert.equal(host.isNamed, false);
-  await host.swap(namingCommand('tally'), 2);
+  await host.upgradeCode(namingCommand('tally'), 2);
   assert.equal(host.isNamed, true);
-  await host.swap(namingCommand('key-value store'), 3); // came too late, so it says nothing
+  await host.upgradeCode(namingCommand('key-value store'), 3); // came too late, so it says nothing
   await host.stop();
 
   const wrong = await startHost({ module: TALLY });
   const message = /the log is for the state machine "key-value store", and this worker runs "tally"/;
-  await assert.rejects(wrong.swap(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
+  await assert.rejects(wrong.upgradeCode(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
   await wrong.stop();
 });
 

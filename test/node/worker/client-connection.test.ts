@@ -25,8 +25,8 @@ const UNASKED: ClientBackend = {
   skip: () => assert.fail('nothing is skipped'),
   override: () => assert.fail('nothing is overridden'),
   keepSettings: () => assert.fail('nothing is kept'),
-  swap: () => assert.fail('nothing is swapped'),
-  preview: () => assert.fail('nothing is swapped'),
+  upgradeCode: () => assert.fail('no code is upgraded'),
+  dryRun: () => assert.fail('no code is upgraded'),
   takeSnapshot: () => assert.fail('no snapshot is asked for'),
 };
 

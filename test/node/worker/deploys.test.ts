@@ -48,7 +48,7 @@ test('an order that no leader has tried does not pass the state through a snapsh
   writeFileSync(new URL('price.mjs', old), 'export const price = 1;');
   const code = { file: 'till.mjs', hash: (await bundleModule(old)).hash };
   const link = await connectTo(worker.address, cluster.contacts);
-  const reply = await link.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code }));
+  const reply = await link.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step: 'order', code }));
   link.close();
   assert.equal(await buy(worker), '20');
   assert.deepEqual(reply, { ...reply, kind: 'failure', code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });

@@ -1,4 +1,4 @@
-/** For each kind of machine, a worker whose state really differs is stopped by the checkpoints in the log (M14). */
+/** For each kind of machine, a worker whose state really differs is stopped by the state hashes in the log (M14). */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -66,7 +66,7 @@ test('a worker that restores another state from a snapshot stops, although the l
   const rig = await startRig(context);
   const leader = await start(rig, 'leader', SEATS, flagsFor({ shows: 'digest' }));
   const { index } = await leader.propose(Buffer.from('1A'), TIMEOUT);
-  await until('a mark and its checkpoint', () => leader.status().appliedIndex >= index + 2 || undefined);
+  await until('a mark and its state hash', () => leader.status().appliedIndex >= index + 2 || undefined);
   await leader.takeSnapshot({ compact: true });
   await rig.startWorker('follower', { machine: SEATS }, { execArgv: flagsFor({ shows: 'results' }) });
   await assertOnlyFollowerStops(rig, /has another `digest`/);
@@ -131,7 +131,7 @@ async function startDifferingDice(rig: Rig) {
   const pips = await until('the lead', async () => ofLeader.server.throwDie());
   await until('the commit', async () => ofLeader.server.throws[0] && ofFollower.server.throws[0]);
   ofLeader.server.throws[0] = 7;
-  ofLeader.server.log?.requestCheckpoints();
+  ofLeader.server.log?.requestStateHashes();
   return { leader, follower, ofLeader, ofFollower, pips };
 }
 
@@ -143,7 +143,7 @@ test("an engine that differs stops, and is built again from the leader's snapsho
   assert.deepEqual(ofFollower.server.throws, [7]);
   const { subject, message } = await checkFinds(rig, 'rebuilt-engine');
   assert.equal(subject, 'worker follower');
-  assert.match(message, /differs from the checkpoint in entry \d+ in its throws/);
+  assert.match(message, /differs from the stateHash in entry \d+ in its throws/);
 });
 
 test('an engine that differs goes on with what the log gives, if the leader is lost before its snapshot', async (context) => {

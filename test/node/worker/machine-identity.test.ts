@@ -48,7 +48,7 @@ test('a machine with another name does not apply the log, though its file has th
   const logged = await CodeLibrary.open({ module: till('machine.mjs', 'till', 10) });
   const host = await startHost({ module: till('machine.mjs', 'stock', 1) });
   host.library.fetch = async (code) => (await logged.programOf(code)) as Bundle;
-  await assert.rejects(host.swap(namingCommand('machine.mjs', logged.own), 2), OTHER_MACHINE);
+  await assert.rejects(host.upgradeCode(namingCommand('machine.mjs', logged.own), 2), OTHER_MACHINE);
   assert.equal(host.isNamed, false);
 });
 
@@ -69,6 +69,6 @@ test('a machine without a name gets one by a deploy, and cannot lose it again', 
 
 test("a snapshot that has only a file's name, as earlier versions wrote it, is taken by a machine in another file", async () => {
   const host = await startHost({ module: till('till.js', 'till', 1) });
-  await host.swap(namingCommand('till.ts'), 0);
+  await host.upgradeCode(namingCommand('till.ts'), 0);
   assert.equal(host.isNamed, true);
 });

@@ -36,7 +36,7 @@ test('a scribe that left the cluster is forgotten', () => {
   assert.deepEqual(delays.mediansOf('scribe:a'), []);
 });
 
-test('an entry that was not timed, such as a checkpoint, does not count from the write before it', () => {
+test('an entry that was not timed, such as a state hash, does not count from the write before it', () => {
   const delays = new ScribeDelays();
   delays.sent(1, 0);
   delays.heard('scribe:a', 1, 0.01);

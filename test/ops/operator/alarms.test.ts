@@ -13,7 +13,7 @@ import { serveAdmin, serveStreams } from '../../../src/index.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { openSecurity } from '../../../src/net/security.ts';
-import { swapMachine } from '../../../src/ops/operator/control/swap.ts';
+import { upgradeMachine } from '../../../src/ops/operator/control/upgrade-code.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
 import { type ClusterContacts, ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import type { AlarmKind, EngineContext, EngineServer, ServiceFactory } from '../../../src/service.ts';
@@ -76,7 +76,7 @@ test('a failed timer, a stopped group and a lost token file show until they are 
   await until('all to end', () => worker.status().alarms?.length === 0 || undefined);
 
   const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
-  await assert.rejects(swapMachine(contacts, join(home, 'plain.mjs')), refusal);
+  await assert.rejects(upgradeMachine(contacts, join(home, 'plain.mjs')), refusal);
 });
 
 test('an alarm from the figures of a service is logged when it begins and ends, although nobody asks for a status', async (context) => {

@@ -33,12 +33,12 @@ test('a feed goes on after a snapshot; after compaction it is refused, or begins
   await worker.takeSnapshot();
   const c = await write('c');
   assert.deepEqual(await read({ from }), ['b', 'c']);
-  await until('a checkpoint', () => worker.status().appliedIndex > c || undefined);
+  await until('a state hash', () => worker.status().appliedIndex > c || undefined);
   const { id } = await worker.takeSnapshot({ compact: true });
   await write('d');
   assert.deepEqual(scribe.status().logStart, id);
   assert.deepEqual(await read({}), ['d']);
-  assert.deepEqual(await read({ from: c + 1 }), ['d'], 'it has missed only a checkpoint');
+  assert.deepEqual(await read({ from: c + 1 }), ['d'], 'it has missed only a state hash');
   await assert.rejects(read({ from: c }), { code: 'RANGE_GONE', message: /onSnapshot/ });
   const states: unknown[] = [];
   const onSnapshot: CommittedOptions['onSnapshot'] = ({ index, pieces }) =>

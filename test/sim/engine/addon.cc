@@ -104,7 +104,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     }
     if (!opened.ok()) return Throw(info.Env(), opened.status());
     journal_ = std::move(opened.value());
-    (void)queue_->TakeSubmitted();  // Of the trial.
+    (void)queue_->TakeSubmitted();  // Of the probe of the write mode.
     if (bug_ == Bug::kTears) CutDamagedTail();
     Napi::Object log;
     journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog); });

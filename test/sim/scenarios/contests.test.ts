@@ -15,8 +15,8 @@ const SWIZZLES = 100;
 describe('workers whose time-outs are all the same', () => {
   for (const workers of [2, 3, 4, 5]) {
     test(`P12 P36: ${workers} of them have a leader within five time-outs, ninety-nine of a hundred times`, (context) => {
-      const times = Array.from({ length: CONTESTS }, (_, trial) =>
-        contest(trial + 1, workers, TIMEOUT_MILLIS, realCores),
+      const times = Array.from({ length: CONTESTS }, (_, run) =>
+        contest(run + 1, workers, TIMEOUT_MILLIS, realCores),
       ).sort((left, right) => left - right);
       const median = quantile(times, 0.5);
       const percentile99 = quantile(times, 0.99);

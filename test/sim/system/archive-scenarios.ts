@@ -115,7 +115,7 @@ export async function demandCommands(scene: Scene, { told, commandBytes }: Witne
     );
   }
   const { snapshots, bundles } = await listingOf(archive);
-  const codes = batches.flatMap(({ swap }) => swap?.to ?? []);
+  const codes = batches.flatMap(({ codeUpgrade }) => codeUpgrade?.to ?? []);
   for (const name of snapshots) {
     const { snapshot, blocks } = await archive.getSnapshot(name);
     for await (const _ of blocks());

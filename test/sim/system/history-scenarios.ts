@@ -53,7 +53,7 @@ async function demandAlarm(cluster: Cluster, code: string): Promise<void> {
 }
 
 /** A copy runs, takes writes, and says why it archives nothing. */
-async function trial(copy: Cluster, code: string, writes?: number): Promise<void> {
+async function runCopy(copy: Cluster, code: string, writes?: number): Promise<void> {
   copy.startAll();
   await write(new Witness(copy), writes);
   await demandAlarm(copy, code);
@@ -102,16 +102,16 @@ export async function copiedCluster(world: World): Promise<void> {
   const { cluster, random } = scene;
   const beside = copyOf(scene, 'beside');
   if (random.chance(0.5)) beside.workerOptions = cluster.workerOptions;
-  await trial(beside, 'other-history');
+  await runCopy(beside, 'other-history');
   await demandHistoryOf(scene, witness);
   killAll(cluster);
-  await trial(beside, 'other-history');
+  await runCopy(beside, 'other-history');
 
   const harmless = copyOf(scene, 'harmless');
   const { puts } = world.bucket;
   harmless.addWorker();
   harmless.workerOptions = { archive: { ...ARCHIVE, readOnly: true } };
-  await trial(harmless, 'read-only-archive', 100);
+  await runCopy(harmless, 'read-only-archive', 100);
   demand(world.bucket.puts === puts, ONE_HISTORY, () => 'a read-only copy has written');
 
   // That copy's log stays the longer one, so only its entries tell.
@@ -120,7 +120,7 @@ export async function copiedCluster(world: World): Promise<void> {
   await demandLevel(scene);
   killAll(cluster);
   harmless.workerOptions = {};
-  await trial(harmless, 'other-history');
+  await runCopy(harmless, 'other-history');
   cluster.startAll();
   await write(witness);
   await demandHistoryOf(scene, witness);

@@ -48,14 +48,14 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'node/machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
   },
   {
-    name: 'entries after the order to swap are applied together with those before it',
+    name: 'entries after a code upgrade are applied together with those before it',
     scenario: 'deploys',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
     patches: [
       {
         file: 'node/worker/apply/applier.js',
-        find: 'if (batches.length > 0 && batch.swap !== undefined)',
+        find: 'if (batches.length > 0 && batch.codeUpgrade !== undefined)',
         replace: 'if (false)',
       },
     ],

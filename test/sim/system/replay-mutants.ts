@@ -3,14 +3,14 @@ import type { SystemMutant } from './mutants.ts';
 
 export const REPLAY_MUTANTS: readonly SystemMutant[] = [
   {
-    name: 'a replay is not compared with the checkpoints',
+    name: 'a replay is not compared with the state hashes',
     scenario: 'divergedReplay',
     caughtBy: 'silent-divergence',
     seed: 1,
     patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'difference === null', replace: 'true' }],
   },
   {
-    name: 'a skipped checkpoint leaves the later ones in force',
+    name: 'a skipped state hash leaves the later ones in force',
     scenario: 'divergedReplay',
     caughtBy: 'no-progress-after-faults',
     seed: 1,
@@ -34,7 +34,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'divergedReplay',
     caughtBy: 'state-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'this.#options.takeSnapshot()', replace: 'null' }],
+    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'this.#options.takeSnapshot()', replace: 'null' }],
   },
   {
     name: 'a worker of another version asks for no snapshot',
@@ -50,23 +50,23 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'witness === undefined', replace: 'true' }],
+    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'witness === undefined', replace: 'true' }],
   },
   {
     name: 'a leader answers commands after its last snapshot',
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
     seed: 6,
-    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'this.#holds > 0', replace: 'false' }],
+    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'this.#holds > 0', replace: 'false' }],
   },
   {
-    name: 'a checkpoint leads to another',
+    name: 'a state hash leads to another',
     scenario: 'nodeUpgrade',
     caughtBy: 'idle-log-grows',
     seed: 1,
     patches: [
       {
-        file: 'node/worker/replay/checkpointer.js',
+        file: 'node/worker/replay/state-hash-writer.js',
         find: 'this.#guard.changedAt > this.#guard.verifiedThrough',
         replace: 'true',
       },
@@ -88,7 +88,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
-    name: 'only a snapshot that covers the checkpoint ends a halt',
+    name: 'only a snapshot that covers the state hash ends a halt',
     scenario: 'uncheckedTail',
     caughtBy: 'state-not-rebuilt',
     seed: 1,
@@ -101,7 +101,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       { file: 'node/worker/placement/leader-watch.js', find: 'computesAlike(worker.host, it)', replace: 'true' },
-      { file: 'node/worker/replay/checkpointer.js', find: '.includes(to)', replace: '' },
+      { file: 'node/worker/replay/state-hash-writer.js', find: '.includes(to)', replace: '' },
     ],
   },
   {
@@ -116,24 +116,24 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'hiddenDifference',
     caughtBy: 'silent-divergence',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/checkpointer.js', find: 'index > 0 && stillLeads()', replace: 'false' }],
+    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'index > 0 && stillLeads()', replace: 'false' }],
   },
   {
-    name: 'the archive is flushed before the last checkpoint',
+    name: 'the archive is flushed before the last state hash',
     scenario: 'restoredReplay',
     caughtBy: 'silent-divergence',
     seed: 1,
     patches: [
       {
         file: 'node/worker/background-jobs.js',
-        find: 'this.checkpointer?.checkpointNow()',
+        find: 'this.stateHashWriter?.logStateHashNow()',
         replace: 'Promise.resolve()',
       },
     ],
   },
   {
     name: 'code that stands in must have every earlier digest',
-    scenario: 'replayedSwap',
+    scenario: 'replayedCodeUpgrade',
     caughtBy: 'no-progress-after-faults',
     seed: 1,
     patches: [{ file: 'node/worker/replay/replay-guard.js', find: 'logged.index < index', replace: 'false' }],

@@ -46,12 +46,12 @@ export async function nodeUpgrade(world: World): Promise<void> {
   startOn(stage, first, 24);
   await world.sleep(4000);
   demand(first.node?.whyNotReady() === null, 'replayed-on-other-version', () => `${first.node?.whyNotReady()}`);
-  // The worker that has joined may have got a checkpoint. After that, the log must rest.
+  // The worker that has joined may have got a state hash. After that, the log must rest.
   const { tailIndex } = old.node!.status();
   await world.sleep(4000);
   demand(old.node!.status().tailIndex === tailIndex, 'idle-log-grows', () => `it ended at ${tailIndex}`);
 
-  // The leader dies before its next checkpoint, and the new version is elected.
+  // The leader dies before its next state hash, and the new version is elected.
   await witness.propose(await cluster.connect('last'));
   second.process!.pause();
   cluster.kill(old);
@@ -100,7 +100,7 @@ export async function divergedReplay(world: World): Promise<void> {
   startOn(stage, worker, 24);
   await witness.judge();
 
-  // The other one gives them up, once and for all checkpoints.
+  // The other one gives them up, once and for all state hashes.
   witness.write();
   await cluster.operator.load('ops/operator/control/skip.js').skipEntry(cluster.contacts, await haltOn(26));
   witness.told.length = 0;
@@ -108,7 +108,7 @@ export async function divergedReplay(world: World): Promise<void> {
   await witness.demandWrites(5, PROGRESS, 20_000);
   await witness.judge();
 
-  // No checkpoint covers this command, and only the snapshot says which version has answered it.
+  // No state hash covers this command, and only the snapshot says which version has answered it.
   await cluster.stop(worker);
   startOn(stage, worker, 26);
   await witness.propose(await cluster.connect('last'));
@@ -118,7 +118,7 @@ export async function divergedReplay(world: World): Promise<void> {
   await demandAlarm('unverified-replay');
 }
 
-/** The old version dies before its last command has a checkpoint, and then before the checkpoint has a snapshot. */
+/** The old version dies before its last command has a state hash, and then before the state hash has a snapshot. */
 export async function uncheckedTail(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
   const { cluster, witness } = stage;
@@ -150,7 +150,7 @@ export async function uncheckedTail(world: World): Promise<void> {
   await witness.judge();
 }
 
-/** The states differ, and no checkpoint shows it. The new version is in the zone that should lead. */
+/** The states differ, and no state hash shows it. The new version is in the zone that should lead. */
 export async function hiddenDifference(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 2, { isSilent: true, hasDigest: false });
   const { cluster, witness } = stage;
@@ -210,14 +210,14 @@ export async function restoredReplay(world: World): Promise<void> {
   await witness.judge();
 }
 
-/** `swap --replay` to code that has the same digest now, and had another at the earlier checkpoints. */
-export async function replayedSwap(world: World): Promise<void> {
+/** `upgrade-code --replay` to code that has the same digest now, and had another at the earlier state hashes. */
+export async function replayedCodeUpgrade(world: World): Promise<void> {
   const { cluster, witness } = await beginOnNode20(world, 2, { hasDigest: true });
   await witness.demandWrites(50, PROGRESS);
   const image = { ...cluster.image, digestFrom: witness.told.length };
   const { pathname } = cluster.workers.map((worker) => cluster.install(worker, image))[0]!;
-  const { swapMachine } = cluster.operator.load('ops/operator/control/swap.js');
-  const outcome = await swapMachine(cluster.contacts, pathname, true).catch(String);
+  const { upgradeMachine } = cluster.operator.load('ops/operator/control/upgrade-code.js');
+  const outcome = await upgradeMachine(cluster.contacts, pathname, true).catch(String);
   demand(typeof outcome !== 'string', PROGRESS, () => `${outcome}`);
   await witness.demandWrites(5, PROGRESS);
   await witness.judge();

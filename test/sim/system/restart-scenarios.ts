@@ -45,10 +45,10 @@ export async function lateSkip(world: World): Promise<void> {
 }
 
 /**
- * A scribe misses a swap, and is the first that is back after a power failure. The first worker that is back cannot load the old
+ * A scribe misses a code upgrade, and is the first that is back after a power failure. The first worker that is back cannot load the old
  * code, which that scribe's snapshot needs. It must wait for the scribes that have a newer snapshot.
  */
-export async function missedSwap(world: World): Promise<void> {
+export async function missedCodeUpgrade(world: World): Promise<void> {
   const stage = await begin(world, { name: 'ledger', onlyOn: 'w1' }, 1);
   const { cluster, witness, random } = stage;
   const behind = random.pick(cluster.scribes);
@@ -58,7 +58,7 @@ export async function missedSwap(world: World): Promise<void> {
   const { onlyOn: _, ...portable } = cluster.image;
   const newPath = '/simulated/w1/ledger-2.js';
   world.files.write(newPath, sourceOf({ ...portable, version: 2 }));
-  await cluster.operator.load('ops/operator/control/swap.js').swapMachine(cluster.contacts, newPath);
+  await cluster.operator.load('ops/operator/control/upgrade-code.js').upgradeMachine(cluster.contacts, newPath);
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   cluster.workerOptions = { machine: { module: pathToFileURL(newPath) } };
   cluster.startScribe(behind);
@@ -134,7 +134,7 @@ export const RESTART_MUTANTS: readonly SystemMutant[] = [
   },
   {
     name: 'a worker gives up over the snapshot of a single scribe',
-    scenario: 'missedSwap',
+    scenario: 'missedCodeUpgrade',
     caughtBy: 'worker-gives-up',
     seed: 1,
     patches: [

@@ -19,11 +19,11 @@ import {
   divergedReplay,
   hiddenDifference,
   nodeUpgrade,
-  replayedSwap,
+  replayedCodeUpgrade,
   restoredReplay,
   uncheckedTail,
 } from './replay-scenarios.ts';
-import { lateSkip, missedSwap, reusedAddress, sharedPorts } from './restart-scenarios.ts';
+import { lateSkip, missedCodeUpgrade, reusedAddress, sharedPorts } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
 import {
   foreignPacks,
@@ -194,7 +194,7 @@ async function deploys(world: World): Promise<void> {
 }
 
 /** M07: a server or the power fails just when the first worker has obeyed the order to run other code. */
-async function swaps(world: World): Promise<void> {
+async function codeUpgrades(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, witness } = stage;
   for (let version = 2; version <= 3; version++) {
@@ -486,17 +486,17 @@ export const SCENARIOS = {
   crashes,
   lossy,
   deploys,
-  swaps,
+  codeUpgrades,
   missingCode,
   poison,
   lateSkip,
-  missedSwap,
+  missedCodeUpgrade,
   nodeUpgrade,
   divergedReplay,
   uncheckedTail,
   hiddenDifference,
   restoredReplay,
-  replayedSwap,
+  replayedCodeUpgrade,
   reusedAddress,
   sharedPorts,
   clocks,

@@ -58,18 +58,18 @@ async function connect({ world, cluster }: Scene) {
 async function migrate(scene: Scene): Promise<void> {
   const { cluster } = scene;
   const { user, commands } = await connect(scene);
-  const { swapMachine } = cluster.operator.load('ops/operator/control/swap.js');
-  const swap = (source: string) => swapMachine(cluster.contacts, write(cluster, 'bank.js', source).pathname);
+  const { upgradeMachine } = cluster.operator.load('ops/operator/control/upgrade-code.js');
+  const upgradeCode = (source: string) => upgradeMachine(cluster.contacts, write(cluster, 'bank.js', source).pathname);
   // A call that fails already is not held against new code.
   await commands.add!({ id: 'nobody' }, LONG).catch(() => {});
   await commands.open!('ada', LONG);
   await commands.add!({ id: 'ada', cents: 500 }, { ...LONG, idempotencyKey: 'k' });
   await snapshot(scene);
-  for (const [sound, slip, why] of SLIPS) await demandRefusal(swap(SECOND.replace(sound, slip)), 'slip-deployed', why);
-  // Each order holds writes for its last trial. Both holds must end, whichever order wins.
-  const both = [swap(SECOND), swap(SECOND)];
+  for (const [sound, slip, why] of SLIPS) await demandRefusal(upgradeCode(SECOND.replace(sound, slip)), 'slip-deployed', why);
+  // Each order holds writes for its last dry run. Both holds must end, whichever order wins.
+  const both = [upgradeCode(SECOND), upgradeCode(SECOND)];
   await Promise.all([Promise.any(both), Promise.allSettled(both)]);
-  await demandRefusal(swap(SECOND.replace('it.balance', '{ cents: 0 }')), 'slip-deployed', /has run already/);
+  await demandRefusal(upgradeCode(SECOND.replace('it.balance', '{ cents: 0 }')), 'slip-deployed', /has run already/);
   await commands.add!({ id: 'ada', cents: 20 }, LONG);
   user.kill();
 }
@@ -138,8 +138,8 @@ const mutant = (
 });
 
 export const TYPED_DEPLOY_MUTANTS: readonly SystemMutant[] = [
-  mutant('new code gets no probes', 'slip-deployed', 'trial', 'probe of probes', 'probe of []'),
-  mutant('new code gets no recent commands', 'slip-deployed', 'trial', 'recent?.findFailure', 'null?.findFailure'),
+  mutant('new code gets no probes', 'slip-deployed', 'dry-run', 'probe of probes', 'probe of []'),
+  mutant('new code gets no recent commands', 'slip-deployed', 'dry-run', 'recent?.findFailure', 'null?.findFailure'),
   mutant(
     'a rollback to the running code is ordered',
     'rollback-untold',

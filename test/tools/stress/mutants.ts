@@ -140,12 +140,12 @@ const BUGS: readonly ServerMutant[] = [
   patched(
     'new code starts without the state of the old',
     { file: 'node/machine/runner.js', find: 'if (!isFirst && this.#appliedIndex > 0) {', replace: 'if (false) {' },
-    'swap',
+    'upgrade-code',
   ),
 ];
 
 /** Without this patch, a worker to which a bug has given another state would stop before clients notice it. */
-const NO_CHECKPOINTS: Patch = {
+const NO_STATE_HASHES: Patch = {
   file: 'node/worker/replay/replay-guard.js',
   find: 'difference === null',
   replace: 'true',
@@ -153,7 +153,7 @@ const NO_CHECKPOINTS: Patch = {
 
 export const SERVER_MUTANTS: readonly ServerMutant[] = BUGS.map((bug) => ({
   ...bug,
-  patches: [...bug.patches, NO_CHECKPOINTS],
+  patches: [...bug.patches, NO_STATE_HASHES],
 }));
 
 /**

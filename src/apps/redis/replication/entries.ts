@@ -11,11 +11,11 @@ export const KIND = {
   unfinished: 2,
   /** Effects that end with a whole command, outside a transaction. */
   effects: 3,
-  /** Earlier versions logged their checkpoints as entries of this kind. They expired after seconds, so they are passed over. */
-  oldCheckpoint: 4,
+  /** Earlier versions logged their state hashes as entries of this kind. They expired after seconds, so they are passed over. */
+  oldStateHash: 4,
 } as const;
 
-export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldCheckpoint;
+export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldStateHash;
 
 const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 

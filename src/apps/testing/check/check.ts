@@ -9,7 +9,7 @@ import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition
 import { releaseOf } from '../../typed/release/release.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
-import { loadSequences, Trials } from './trials.ts';
+import { loadSequences, CheckerThread } from './checker-thread.ts';
 
 /** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
@@ -131,14 +131,14 @@ export async function checkMachine<Of extends Machine = Machine>(
   const { seed = 1, runs = 10, steps: length = 100, settings } = options;
   const { sourcesOf, drawSequences, stepsOf } = await loadSequences();
   const { module, bundle } = await releaseOf(machine, settings);
-  const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href });
+  const checker = new CheckerThread({ bundle, commonJs: await asCommonJs(bundle), home: module.href });
   try {
-    const sources = sourcesOf(await trials.description, options);
+    const sources = sourcesOf(await checker.description, options);
     const coverage = new Coverage(sources);
     for (const sequence of drawSequences(sources, length, runs, seed)) {
       const steps = stepsOf(sequence);
-      const { finding, outcomes } = await trials.run({ steps, isExact: false });
-      if (finding !== null) throw await shortest(trials, sequence, finding, seed);
+      const { finding, outcomes } = await checker.run({ steps, isExact: false });
+      if (finding !== null) throw await shortest(checker, sequence, finding, seed);
       for (const [position, step] of steps.entries()) {
         const outcome = outcomes[position];
         if ('name' in step && outcome) coverage.add(step.name, outcome.ending, `${step.text} ${outcome.text}`);
@@ -148,15 +148,15 @@ export async function checkMachine<Of extends Machine = Machine>(
     if (gap !== null) throw new MachineCheckError('untested', gap, [], seed);
     return { calls: coverage.calls, snapshots: sources.canSnapshot };
   } finally {
-    await trials.close();
+    await checker.close();
   }
 }
 
-async function shortest(trials: Trials, all: Sequence, first: Finding, seed: number): Promise<MachineCheckError> {
+async function shortest(checker: CheckerThread, all: Sequence, first: Finding, seed: number): Promise<MachineCheckError> {
   const { shrink } = await loadSequences();
   let last = first;
   const fails = async (steps: readonly Step[], isExact = false): Promise<boolean> => {
-    const { finding } = await trials.run({ steps, isExact, only: first.kind });
+    const { finding } = await checker.run({ steps, isExact, only: first.kind });
     if (finding?.kind === first.kind) last = finding;
     return finding === last;
   };

@@ -62,7 +62,7 @@ export interface Description {
   readonly canSnapshot: boolean;
 }
 
-export interface Trial {
+export interface TestCase {
   readonly steps: readonly Step[];
   /** Load the module as a worker does. That is slow, but errors then name the user's lines. */
   readonly isExact: boolean;

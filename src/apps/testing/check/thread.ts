@@ -7,13 +7,13 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { compare } from './compare.ts';
 import { describe } from './describe.ts';
 import { exactLoader, quickLoader } from './instance.ts';
-import type { Setup, Trial } from './steps.ts';
+import type { Setup, TestCase } from './steps.ts';
 
 const setup: Setup = workerData;
 const exact = exactLoader(setup);
 const module = await exact();
 const quick = quickLoader(setup);
 parentPort?.postMessage(describe(module));
-parentPort?.on('message', async ({ steps, isExact, only }: Trial) => {
+parentPort?.on('message', async ({ steps, isExact, only }: TestCase) => {
   parentPort?.postMessage(await compare(steps, isExact ? exact : quick, only));
 });

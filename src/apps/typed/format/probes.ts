@@ -1,5 +1,5 @@
 /**
- * The worker's side of the trial of a deploy. A probe is a query that runs one handler on a copy of the state, and undoes what
+ * The worker's side of the dry run of a deploy. A probe is a query that runs one handler on a copy of the state, and undoes what
  * it did. So old and new code can be asked the same, and an idempotency key does not answer in the handler's place.
  */
 import { crc32 } from 'node:zlib';

@@ -52,7 +52,7 @@ export const MACHINE_RUNTIME: MachineRuntime = {
     loaded = version;
     return await whileLoading(text, evaluate);
   },
-  trialQuery: Uint8Array.of(TYPED_QUERY.fit),
+  dryRunQuery: Uint8Array.of(TYPED_QUERY.fit),
   probesFor,
   outcomesOf,
 };

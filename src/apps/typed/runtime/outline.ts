@@ -1,6 +1,6 @@
 /**
  * Finds edits that need a new `version`, and have none. No migration runs for them, so they would silently miss the live state, and
- * no earlier state would be kept. In the trial of a deploy, the running code makes an outline of itself, and the new code checks it.
+ * no earlier state would be kept. In the dry run of a deploy, the running code makes an outline of itself, and the new code checks it.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';

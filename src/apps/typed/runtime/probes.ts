@@ -1,4 +1,4 @@
-/** The state machine's side of the trial of a deploy. Only copies of the state are asked; see format/probes.ts. */
+/** The state machine's side of the dry run of a deploy. Only copies of the state are asked; see format/probes.ts. */
 import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';

@@ -20,18 +20,18 @@ const ENTRIES_FOR_BACKLOG = 16;
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
 /** These run commands, migrations or the schemas of all timers, which on the state that serves only the log may do. */
-const TRIAL_QUERIES: ReadonlySet<unknown> = new Set(
+const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   (['fit', 'probe', 'timerProbes', 'outline', 'checkOutline'] as const).map((name) => TYPED_QUERY[name]),
 );
-const isForTrials = (query: Uint8Array): boolean => TRIAL_QUERIES.has(query[0]);
-const onlyForTrials = (): Error => new ScriptoriumError('BAD_OPTION', 'only the trial of a deploy asks this query');
+const isForDryRuns = (query: Uint8Array): boolean => DRY_RUN_QUERIES.has(query[0]);
+const onlyForDryRuns = (): Error => new ScriptoriumError('BAD_OPTION', 'only the dry run of a deploy asks this query');
 
 /** Answers watched queries. Its report says whether the state may have changed. */
 export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
   return {
     read(query, caller) {
-      if (isForTrials(query)) return Promise.reject(onlyForTrials());
+      if (isForDryRuns(query)) return Promise.reject(onlyForDryRuns());
       if (query[0] === TYPED_QUERY.watch) return watched.read(WATCH_REQUEST.decode(query), caller);
       return null;
     },
@@ -148,7 +148,7 @@ class WatchedQueries {
 
   /** Linearizable, so a caller that asks one request after the other never goes back in time, whichever workers answer. */
   async read({ query, knownHash, waitMillis }: WatchRequest, caller: Caller): Promise<Uint8Array> {
-    if (isForTrials(query)) throw onlyForTrials();
+    if (isForDryRuns(query)) throw onlyForDryRuns();
     const key = hashOf(query);
     let shared: SharedQuery | undefined;
     try {

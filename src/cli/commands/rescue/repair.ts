@@ -32,8 +32,8 @@ function toPlace(given: string): CutPlace {
 
 function describeLoss({ loses }: Cut): string {
   if (loses.segments.length === 0) return 'what is missing: no file here has any of it';
-  const batches = loses.batches.map(({ sublog, from, to, inCheckpoint }) =>
-    inCheckpoint ? `a checkpoint of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
+  const batches = loses.batches.map(({ sublog, from, to, inSnapshot }) =>
+    inSnapshot ? `a snapshot of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
   );
   const found = [
     ...batches,

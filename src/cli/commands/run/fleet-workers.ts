@@ -47,12 +47,12 @@ async function flagsAndFiles(given: Given) {
   if (machine !== undefined) {
     const { name } = await machineAt('--machine', machine);
     if (name === undefined)
-      bring('--machine', `${parse(machine).name}.mjs`, await portableModule(machine), '`swap` changes the code');
+      bring('--machine', `${parse(machine).name}.mjs`, await portableModule(machine), '`upgrade-code` changes the code');
   }
   if (given.machineSettings !== undefined) {
     if (machine === undefined) throw badOption('--machine-settings needs --machine');
     const text = encodeSettings(readSettings(given.machineSettings)) ?? '{}';
-    bring('--machine-settings', 'machine-settings.json', text, '`swap` changes the settings');
+    bring('--machine-settings', 'machine-settings.json', text, '`upgrade-code` changes the settings');
   }
   if (httpTokens !== undefined) {
     await readTokenFile(httpTokens);

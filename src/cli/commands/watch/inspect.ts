@@ -14,8 +14,8 @@ const options = {
 
 /** What the logs of a scribe are for. */
 const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : "not a cluster's"})`;
-const sizeOf = ({ bytes, checkpointBytes }: InspectReport['logs'][number]): string =>
-  formatBytes(bytes) + (checkpointBytes === undefined ? '' : `, and a checkpoint of ${formatBytes(checkpointBytes)}`);
+const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string =>
+  formatBytes(bytes) + (snapshotBytes === undefined ? '' : `, and a snapshot of ${formatBytes(snapshotBytes)}`);
 const MAX_LOGS = 20;
 
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
@@ -73,7 +73,7 @@ function printFound(found: InspectReport): void {
   print(`\n${formatTable([['segment', 'bytes', 'created'], ...segmentRows])}`);
   if (damage.length > 0) {
     const damageRows = damage.map((it) => [
-      it.inCheckpoint ? `${it.sublog} (checkpoint)` : it.sublog,
+      it.inSnapshot ? `${it.sublog} (snapshot)` : it.sublog,
       it.from,
       it.to,
       it.segment ?? 'nowhere',

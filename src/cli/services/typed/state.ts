@@ -1,10 +1,10 @@
-/** `state` and `swap --dry-run`: print a page of the state of a typed state machine. */
+/** `state` and `upgrade-code --dry-run`: print a page of the state of a typed state machine. */
 
 import { answerOf } from '../../../apps/typed/client/outcomes.ts';
 import { readState, stateQuery } from '../../../apps/typed/client/state.ts';
 import { MAX_PAGE_ENTRIES, type StatePage } from '../../../apps/typed/format/state.ts';
 import type { Contacts } from '../../../ops/operator/control/members.ts';
-import { previewSwap } from '../../../ops/operator/control/swap.ts';
+import { dryRunMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { integer, text } from '../../options/options.ts';
@@ -40,7 +40,7 @@ export const state = defineCommand({
   },
 });
 
-/** Prints the state at `path` as it is and as `machine` would have it, and the verdict of the trial. Returns the exit code. */
+/** Prints the state at `path` as it is and as `machine` would have it, and the verdict of the dry run. Returns the exit code. */
 export async function dryRun(
   contacts: Contacts,
   machine: string,
@@ -48,12 +48,12 @@ export async function dryRun(
   asJson: boolean,
   settings: object | undefined,
 ): Promise<number> {
-  const { refusal, ...answers } = await previewSwap(contacts, machine, stateQuery({ path }), settings);
+  const { refusal, ...answers } = await dryRunMachine(contacts, machine, stateQuery({ path }), settings);
   const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
   if (asJson) print(valueToJson({ ...pages, refusal }));
   else {
     for (const [when, page] of Object.entries(pages)) if (page !== null) print(`${when}${described(page)}`);
-    print(refusal === null ? 'the code passes the trial; nothing has changed' : `refused: ${printable(refusal)}`);
+    print(refusal === null ? 'the code passes the dry run; nothing has changed' : `refused: ${printable(refusal)}`);
   }
   return refusal === null ? EXIT.done : EXIT.foundWrong;
 }

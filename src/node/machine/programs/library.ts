@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { encodeSettings } from '../../../base/machine-settings.ts';
-import type { Index, MachineCode, Swap } from '../../../core/types.ts';
+import type { Index, MachineCode, CodeUpgrade } from '../../../core/types.ts';
 import { bundleModule } from '../bundle.ts';
 import {
   type Bundle,
@@ -32,8 +32,8 @@ export interface CodeSource {
   readonly settings?: object | undefined;
 }
 
-/** `to` applies what `from` has answered before the entry `index`. See `Swap.replays`. */
-export interface StandIn extends Swap {
+/** `to` applies what `from` has answered before the entry `index`. See `CodeUpgrade.replays`. */
+export interface StandIn extends CodeUpgrade {
   readonly index: Index;
 }
 
@@ -103,7 +103,7 @@ export class CodeLibrary {
     return bundle;
   }
 
-  /** Code that an operator swaps in is not on the scribes at first: it lies beside the worker's own module. */
+  /** Code that an operator upgrades to is not on the scribes at first: it lies beside the worker's own module. */
   async #find(code: OfferedCode): Promise<Bundle> {
     try {
       return await this.fetch(code);

@@ -6,8 +6,8 @@ import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { WorkerEffects, WorkerOptions } from '../../../core/effects.ts';
-import { type Batch, type Index, lastIndex, type Swap } from '../../../core/types.ts';
-import { encodeSkipBatch, encodeSwapBatch } from '../../../wire/batch/batch.ts';
+import { type Batch, type Index, lastIndex, type CodeUpgrade } from '../../../core/types.ts';
+import { encodeSkipBatch, encodeCodeUpgradeBatch } from '../../../wire/batch/batch.ts';
 import type { DriverObserver, WorkerDriver } from '../driver.ts';
 import { stillUnknown } from '../health/cluster-view.ts';
 import type { PoisonEntries } from './poison-entries.ts';
@@ -52,10 +52,10 @@ export class AdminCommands implements DriverObserver {
   }
 
   /** Orders all workers to replace the state machine. Resolves when this one has. Rejects with NOT_LEADER. */
-  swap(swap: Swap): Promise<void> {
+  upgradeCode(codeUpgrade: CodeUpgrade): Promise<void> {
     const driver = this.#driver;
     if (!driver.isServing || !driver.core.canPropose) return Promise.reject(driver.notLeader());
-    return this.#give(encodeSwapBatch(driver.nextPlace(), swap));
+    return this.#give(encodeCodeUpgradeBatch(driver.nextPlace(), codeUpgrade));
   }
 
   committed(batches: readonly Batch[]): void {
@@ -72,9 +72,9 @@ export class AdminCommands implements DriverObserver {
 
   applied(batches: readonly Batch[]): void {
     const { poison, log } = this.#options;
-    for (const { swap, firstIndex } of batches) {
-      if (swap === undefined) continue;
-      if (!poison.skipped.has(firstIndex)) log.info(swap.to, 'the log names the state machine');
+    for (const { codeUpgrade, firstIndex } of batches) {
+      if (codeUpgrade === undefined) continue;
+      if (!poison.skipped.has(firstIndex)) log.info(codeUpgrade.to, 'the log names the state machine');
       this.#done(firstIndex);
     }
   }

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type Index, lastIndex, type SnapshotBase, type Swap } from '../../../core/types.ts';
+import { type Batch, type Index, lastIndex, type SnapshotBase, type CodeUpgrade } from '../../../core/types.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from './poison-entries.ts';
 import { baseAfter } from './snapshot-base.ts';
@@ -25,7 +25,7 @@ export const BARRIER = new Uint8Array(0);
 export interface ApplyTarget {
   onCrash(listener: (error: ScriptoriumError) => void): void;
   apply(batches: readonly MachineBatch[]): PromiseLike<readonly (Uint8Array | null)[]>;
-  swap(swap: Swap, index: Index): PromiseLike<void>;
+  upgradeCode(codeUpgrade: CodeUpgrade, index: Index): PromiseLike<void>;
   read(queries: readonly Uint8Array[]): PromiseLike<readonly (Uint8Array | ScriptoriumError)[]>;
 }
 
@@ -70,7 +70,7 @@ export class Applier {
   #handed: Index;
   readonly #poison: PoisonEntries;
   /** The last entry that ordered to replace the state machine, after this was done. */
-  #swappedAt: Index = 0;
+  #upgradedAt: Index = 0;
   #queries: Query[] = [];
   /** Number of unfinished calls that run queries. They have a separate limit, so that log entries need not wait. */
   #queryRuns = 0;
@@ -189,19 +189,19 @@ export class Applier {
   }
 
   #pump(): void {
-    // After a swap, the state stands for nothing until the entry that has ordered it is applied.
-    if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#swappedAt) {
+    // After a code upgrade, the state stands for nothing until the entry that has ordered it is applied.
+    if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#upgradedAt) {
       if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
       return;
     }
     while (this.#stopped === null && this.#runs < MAX_RUNS && this.#queue.length > 0) {
-      if (this.#mustSwap()) return;
+      if (this.#mustUpgradeCode()) return;
       let bytes = 0;
       let wanted = 0;
       const batches: MachineBatch[] = [];
       for (const batch of this.#queue) {
         const wantsResults = this.#handlers.wantsResults(batch);
-        if (batches.length > 0 && batch.swap !== undefined) break;
+        if (batches.length > 0 && batch.codeUpgrade !== undefined) break;
         const { length } = (batch.stub ?? batch).bytes;
         if (batches.length > 0 && (bytes + length > RUN_BYTES || (wantsResults && wanted === MAX_WANTED))) break;
         bytes += length;
@@ -213,17 +213,17 @@ export class Applier {
   }
 
   /** If the next entry orders to replace the state machine, does so after all earlier entries, and before any later one. */
-  #mustSwap(): boolean {
-    const { firstIndex: index, swap } = this.#queue[0] as Batch;
-    if (swap === undefined || this.#swappedAt === index || this.#poison.skippedIn(index, index) !== undefined)
+  #mustUpgradeCode(): boolean {
+    const { firstIndex: index, codeUpgrade } = this.#queue[0] as Batch;
+    if (codeUpgrade === undefined || this.#upgradedAt === index || this.#poison.skippedIn(index, index) !== undefined)
       return false;
     if (this.#runs > 0) return true;
     this.#runs++;
     this.#handed = index;
-    this.#host.swap(swap, index).then(
+    this.#host.upgradeCode(codeUpgrade, index).then(
       () => {
         this.#runs--;
-        this.#swappedAt = index;
+        this.#upgradedAt = index;
         this.#pump();
       },
       (error: unknown) => {

@@ -1,6 +1,6 @@
 /**
  * Log entries that end the state machine. If one does so again and again, the worker stops before it, but goes on to lead
- * and to store the log. An operator can have all workers skip the entry (R33). The same goes for a checkpoint that this worker's
+ * and to store the log. An operator can have all workers skip the entry (R33). The same goes for a state hash that this worker's
  * state does not match.
  */
 
@@ -14,7 +14,7 @@ export class PoisonEntries {
   #cause = '';
   #maySkip = true;
   #isDiverged = false;
-  /** The snapshot from which the state was built that has differed from a checkpoint; 0 for none. */
+  /** The snapshot from which the state was built that has differed from a state hash; 0 for none. */
   #divergedFrom: Index = 0;
   /** For each skipped entry, the one that has ordered it. */
   readonly #skippedBy = new Map<Index, Index>();
@@ -42,25 +42,25 @@ export class PoisonEntries {
     this.#isDiverged = false;
   }
 
-  /** Stops before the checkpoint in the entry `index`. The state that differs was built from the snapshot up to `start`. */
+  /** Stops before the state hash in the entry `index`. The state that differs was built from the snapshot up to `start`. */
   diverged(index: Index, cause: string, start: Index): void {
     this.#divergedFrom = start;
     this.stopBefore(index, cause);
     this.#isDiverged = true;
   }
 
-  /** How the state differs from the checkpoint before which this worker has stopped; null if it has stopped before none. */
+  /** How the state differs from the state hash before which this worker has stopped; null if it has stopped before none. */
   get divergence(): string | null {
     return this.#stuckAt !== null && this.#isDiverged ? this.#cause : null;
   }
 
-  /** The checkpoints from a skipped entry up to its order tell of a state that was given up. */
-  voidsCheckpoint(index: Index): boolean {
+  /** The state hashes from a skipped entry up to its order tell of a state that was given up. */
+  voidsStateHash(index: Index): boolean {
     for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
     return false;
   }
 
-  /** Whether a snapshot up to `index` may get this worker going. What a checkpoint finds wrong may lie anywhere before it. */
+  /** Whether a snapshot up to `index` may get this worker going. What a state hash finds wrong may lie anywhere before it. */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));
   }
@@ -75,7 +75,7 @@ export class PoisonEntries {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);
     this.#skippedBy.set(index, order);
-    if (this.#stuckAt === index || (this.#isDiverged && this.voidsCheckpoint(this.#stuckAt ?? 0))) this.#stuckAt = null;
+    if (this.#stuckAt === index || (this.#isDiverged && this.voidsStateHash(this.#stuckAt ?? 0))) this.#stuckAt = null;
     return true;
   }
 

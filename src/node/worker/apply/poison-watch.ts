@@ -9,7 +9,7 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
-/** A worker that differs from a checkpoint may be the last one, and the leader that has stopped has just left a snapshot. */
+/** A worker that differs from a state hash may be the last one, and the leader that has stopped has just left a snapshot. */
 const DIVERGED_POLL_MILLIS = 500;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;

@@ -9,9 +9,9 @@ import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import type { MachineCode, Swap } from '../../../core/types.ts';
+import type { MachineCode, CodeUpgrade } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { SwapPreview, SwapStep } from '../../../wire/client-protocol.ts';
+import type { DryRunResult, CodeUpgradeStep } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, type OfferedCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
@@ -21,18 +21,18 @@ import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
 import {
   type HoldWrites,
-  previewCode,
+  dryRunWithQuery,
   proveOldCode,
-  trialQueryOf,
+  dryRunQueryOf,
   tryCode,
   tryOnLastState,
   withReplay,
-} from './trial.ts';
+} from './dry-run.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
 const AGREEING_POLLS = 3;
-/** A trial costs a copy of the state, so the pause after a refusal doubles. */
+/** A dry run costs a copy of the state, so the pause after a refusal doubles. */
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
 
@@ -53,7 +53,7 @@ export class Deploys {
   /** For which term, members and code the bundle is known to be on the scribes. */
   #stored: string | null = null;
   #storeAt = 0;
-  /** For which of these a trial has shown that the running code passes on its whole state. */
+  /** For which of these a dry run has shown that the running code passes on its whole state. */
   #proven: string | null = null;
   readonly #unwatch: (() => void) | undefined;
   /** A count, since one order must not end the hold of another. */
@@ -90,10 +90,10 @@ export class Deploys {
     return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
   }
 
-  async preview({ file, hash, settings }: OfferedCode, query: Uint8Array): Promise<SwapPreview> {
+  async dryRun({ file, hash, settings }: OfferedCode, query: Uint8Array): Promise<DryRunResult> {
     const to = { file, hash };
     await this.#thread.library.programOf({ ...to, settings });
-    return await previewCode(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
+    return await dryRunWithQuery(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
   }
 
   /** The role has changed, or entries are applied while proposals wait for the name. */
@@ -102,7 +102,7 @@ export class Deploys {
   }
 
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async swap({ file, hash, settings }: OfferedCode, step: SwapStep, condition?: Uint8Array): Promise<void> {
+  async upgradeCode({ file, hash, settings }: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void> {
     const { code, library } = this.#thread;
     // The library keeps what it has found, so the steps below need only the hash.
     await library.programOf({ file, hash, settings });
@@ -112,7 +112,7 @@ export class Deploys {
     const overrides = named.filter((one, position) => named.findIndex((it) => isSameCode(it, one)) === position);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // The trial may have met this worker before it was in charge, and then nobody has looked at the old code.
+    // The dry run may have met this worker before it was in charge, and then nobody has looked at the old code.
     if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -124,7 +124,7 @@ export class Deploys {
     throw new ScriptoriumError('CHANGE_REFUSED', `the ${thread.machineName} of this program cannot be replaced`);
   }
 
-  /** This worker's own code if the log does not name it. Once command lines have caught up with a swap, it overrides nothing. */
+  /** This worker's own code if the log does not name it. Once command lines have caught up with a code upgrade, it overrides nothing. */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
     if (logged === null || versionOf(logged) !== null) return null;
@@ -207,8 +207,8 @@ export class Deploys {
     });
   }
 
-  /** Appends `swap` if `check` resolves. From its call of `holdWrites` on, no command comes in between. */
-  async #orderAfter(check: (holdWrites: HoldWrites) => Promise<void>, swap: Swap): Promise<void> {
+  /** Appends `codeUpgrade` if `check` resolves. From its call of `holdWrites` on, no command comes in between. */
+  async #orderAfter(check: (holdWrites: HoldWrites) => Promise<void>, codeUpgrade: CodeUpgrade): Promise<void> {
     const { driver, adminCommands } = this.#worker;
     let heldTerm: number | undefined;
     try {
@@ -221,7 +221,7 @@ export class Deploys {
       });
       // The hold does not bind another worker that has led meanwhile.
       if (heldTerm !== undefined && heldTerm !== driver.core.term) throw driver.notLeader();
-      await adminCommands.swap(swap);
+      await adminCommands.upgradeCode(codeUpgrade);
     } finally {
       if (heldTerm !== undefined && --this.#holds === 0) driver.step({ kind: 'tick' });
     }
@@ -233,7 +233,7 @@ export class Deploys {
     this.#isNaming = true;
     await this.#attempt(async () => {
       await this.#store(host.code);
-      await adminCommands.swap(host.naming);
+      await adminCommands.upgradeCode(host.naming);
     });
     this.#isNaming = false;
   }
@@ -242,7 +242,7 @@ export class Deploys {
     const { host } = this.#worker;
     if (isSameCode(host.code, to)) return await this.#order(to);
     await this.#try(to);
-    // During the trial, an operator may have swapped in other code.
+    // During the dry run, an operator may have upgraded to other code.
     if (!(await this.#allWant(to)) || this.#wanted === null) return;
     await this.#order(to);
     // Workers that start from this snapshot do not need the old code. If it fails, `status` says so.
@@ -253,8 +253,8 @@ export class Deploys {
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
-    // A migration may throw on what was written since the trial, and the order would then be a poison entry.
-    const query = condition ?? (isSameCode(from, to) ? undefined : await trialQueryOf(this.#thread, to));
+    // A migration may throw on what was written since the dry run, and the order would then be a poison entry.
+    const query = condition ?? (isSameCode(from, to) ? undefined : await dryRunQueryOf(this.#thread, to));
     const check = async (holdWrites: HoldWrites): Promise<void> => {
       if (query !== undefined)
         await tryOnLastState(this.#worker, this.#snapshots, to, query, holdWrites).catch(notOrdered);

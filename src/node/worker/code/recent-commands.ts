@@ -10,7 +10,7 @@ import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength } from '../../../wire/batch/entries.ts';
 import { decodeResults } from '../../../wire/results.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { isSameCode, type MachineRuntime, type TrialOutcome } from '../../machine/code.ts';
+import { isSameCode, type MachineRuntime, type DryRunOutcome } from '../../machine/code.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Shadow } from '../snapshots/shadow.ts';
@@ -52,14 +52,14 @@ export class RecentCommands {
 
   /** The error of a call that has succeeded, and throws under `to`; null if there is none. */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
-    const deploy = this.#batches.findLastIndex(({ swap }) => swap !== undefined && !isSameCode(swap.from, swap.to));
+    const deploy = this.#batches.findLastIndex(({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to));
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();
     for (const start of [this.#starts.find(({ id }) => id.index < first), ...later]) {
       const batches = answered.filter(({ firstIndex }) => firstIndex > (start?.id.index ?? 0));
       if (!batches.some(({ kind }) => kind === 'command')) break;
-      const outcomesUnder = (code: MachineCode | null): Promise<TrialOutcome[] | null> =>
+      const outcomesUnder = (code: MachineCode | null): Promise<DryRunOutcome[] | null> =>
         snapshots.withEmptyCopy(async (copy) =>
           (await this.#prepare(copy, start, batches, code)) ? await this.#apply(copy, runtime, batches) : null,
         );
@@ -90,8 +90,8 @@ export class RecentCommands {
     }
   }
 
-  async #apply({ host }: Shadow, runtime: MachineRuntime, batches: readonly Batch[]): Promise<TrialOutcome[]> {
-    const outcomes: TrialOutcome[][] = [];
+  async #apply({ host }: Shadow, runtime: MachineRuntime, batches: readonly Batch[]): Promise<DryRunOutcome[]> {
+    const outcomes: DryRunOutcome[][] = [];
     for (const batch of batches) {
       const [section] = await host.apply([machineBatch(batch, true, this.#skippedIn(batch))]);
       if (section == null) continue;
@@ -108,7 +108,7 @@ export class RecentCommands {
 }
 
 /** New code may answer otherwise. Its callers would then have sent other calls, so those that follow prove nothing. */
-function firstNewFailure(old: readonly TrialOutcome[], found: readonly TrialOutcome[]): string | null {
+function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);
   return found[position]?.failure ?? null;
 }

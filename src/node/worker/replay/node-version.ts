@@ -44,7 +44,7 @@ export async function askForSnapshot(
 
 /**
  * If the leader at `address` runs another version, has it take a snapshot, so that this worker need not replay what it has
- * answered. Never rejects: the leader's status tells of a failed snapshot, and the checkpoints guard the replay in its place.
+ * answered. Never rejects: the leader's status tells of a failed snapshot, and the state hashes guard the replay in its place.
  */
 export async function askOtherVersionForSnapshot(
   address: string,

@@ -1,18 +1,18 @@
 /**
  * All workers must come to the same state from the same log, and a bug, a damaged memory or another version of Node.js can break
- * that. So the leader logs checkpoints, which are hashes of its state, and every worker that applies the log compares its own state
+ * that. So the leader logs state hashes, which are hashes of its state, and every worker that applies the log compares its own state
  * with them. This is the only check for diverging state, for every kind of state machine and for engines.
  *
- * `Checkpointer` and `EngineCheckpoints` write the checkpoints. This file acts on them: it stops the worker before a checkpoint that
+ * `StateHashWriter` and `EngineStateHashes` write the state hashes. This file acts on them: it stops the worker before a state hash that
  * differs (R33), raises the alarm, and keeps the state from becoming a snapshot. The worker goes on from a newer snapshot, or when the
- * checkpoint is skipped.
+ * state hash is skipped.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
-import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { EngineGuard, RunningWorker } from '../running-worker.ts';
@@ -38,12 +38,12 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** The first of these whose effect no digest has confirmed. Null if there is none, or this version has taken over since. */
   #unconfirmedFrom: Index | null = null;
   readonly #start: Index;
-  /** Up to here, the state is from a snapshot or has matched a checkpoint. */
+  /** Up to here, the state is from a snapshot or has matched a state hash. */
   verifiedThrough: Index;
   /** Of this state, at the last mark. */
-  marked: Checkpoint | null = null;
+  marked: StateHash | null = null;
   /** Those that the state machine has made, of entries that `verify` has not seen yet. */
-  #made: Checkpoint[] = [];
+  #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
 
   constructor(worker: RunningWorker) {
@@ -54,7 +54,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.answeredBy = thread?.restoredNodeMajor ?? 0;
     this.#start = driver.applied;
     this.verifiedThrough = driver.applied;
-    if (thread !== null) thread.onCheckpoints = (checkpoints) => this.#made.push(...checkpoints);
+    if (thread !== null) thread.onStateHashes = (stateHashes) => this.#made.push(...stateHashes);
     driver.observe(this);
     if (options.poison.divergence === null) return;
     alarms.raise(DIVERGED_REPLAY, options.poison.divergence);
@@ -66,7 +66,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     return this.dependsOnNodeVersion && this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
   }
 
-  /** Names the entries that another version has answered, and that no checkpoint covers; null if there are none. */
+  /** Names the entries that another version has answered, and that no state hash covers; null if there are none. */
   get unverified(): string | null {
     return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
   }
@@ -88,14 +88,14 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   verify(batches: readonly Batch[]): void {
     const { driver } = this.#worker;
     for (const batch of batches) {
-      const { kind, swap, note, firstIndex } = batch;
-      if (swap !== undefined && isNamingCommand(swap)) this.answeredBy = nodeMajorIn(swap) ?? this.answeredBy;
-      else if (kind === 'command' || kind === 'swap') this.#changed(batch);
+      const { kind, codeUpgrade, note, firstIndex } = batch;
+      if (codeUpgrade !== undefined && isNamingCommand(codeUpgrade)) this.answeredBy = nodeMajorIn(codeUpgrade) ?? this.answeredBy;
+      else if (kind === 'command' || kind === 'codeUpgrade') this.#changed(batch);
       else if (note?.kind === 'mark') {
         this.answeredBy = note.nodeMajor;
         if (!this.followsOtherVersion) this.#unconfirmedFrom = null;
         this.marked = this.#made.find(({ index }) => index === firstIndex) ?? null;
-      } else if (note?.kind === 'checkpoint') this.#compare(note, firstIndex);
+      } else if (note?.kind === 'stateHash') this.#compare(note, firstIndex);
       else if (note?.kind === 'snapshot') this.#preferSnapshot(note.index);
       if (driver.isStopped) return;
     }
@@ -104,8 +104,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
 
   engineDiffers(entry: Index, what: string): void {
     const { options } = this.#worker;
-    if (options.poison.voidsCheckpoint(entry)) return;
-    const why = `the engine differs from the checkpoint in entry ${entry} in ${what}`;
+    if (options.poison.voidsStateHash(entry)) return;
+    const why = `the engine differs from the state hash in entry ${entry} in ${what}`;
     // The halt of an engine ends by itself within seconds. This alarm outlasts it, so that an operator learns of it.
     options.alarms.raise(REBUILT_ENGINE, why, { forMillis: NOTABLE_MILLIS });
     this.#stopBefore(entry, why);
@@ -152,10 +152,10 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.#unconfirmedFrom ??= batch.firstIndex;
   }
 
-  #compare(logged: Checkpoint, entry: Index): void {
+  #compare(logged: StateHash, entry: Index): void {
     const { options, host } = this.#worker;
     // The mark may lie in the snapshot from which this worker has started.
-    if (this.marked?.index !== logged.index || options.poison.voidsCheckpoint(entry)) return;
+    if (this.marked?.index !== logged.index || options.poison.voidsStateHash(entry)) return;
     // Code that stands in has shown the same results, but the same digest only where it was ordered.
     const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
@@ -168,7 +168,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const versions = this.followsOtherVersion
       ? `Node.js ${this.answeredBy} has answered them, and this is Node.js ${NODE_MAJOR}`
       : 'it depends on more than the log';
-    const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the checkpoint in entry ${entry} says: the state machine ${difference}; ${versions}`;
+    const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the state hash in entry ${entry} says: the state machine ${difference}; ${versions}`;
     this.#stopBefore(entry, why);
   }
 

@@ -6,7 +6,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import type { RunningWorker } from '../running-worker.ts';
@@ -22,7 +22,7 @@ export class NoCopy extends Error {}
 export interface Rebuilt {
   readonly copy: Shadow;
   /** Of the copy and of the state that serves. */
-  readonly checkpoint: Checkpoint;
+  readonly stateHash: StateHash;
   /** The snapshot from which the copy started, if some scribe has it without damage. */
   readonly start: Snapshot | null;
 }
@@ -46,8 +46,8 @@ export class Copies {
     });
   }
 
-  liveCheckpoint(): Promise<Checkpoint> {
-    return this.worker.driver.live.whilePaused(() => this.live.checkpoint());
+  liveStateHash(): Promise<StateHash> {
+    return this.worker.driver.live.whilePaused(() => this.live.stateHash());
   }
 
   /** Calls `use` with a state machine that has no state yet. */
@@ -87,13 +87,13 @@ export class Copies {
   /** Calls `use` with a copy that was restored from the state that serves, which applies no entry meanwhile. */
   withCloned<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.withEmpty(async (copy) => {
-      const checkpoint = await this.worker.driver.live.whilePaused(async (base) => {
+      const stateHash = await this.worker.driver.live.whilePaused(async (base) => {
         if (base === null) throw emptyLog();
-        const expected = await this.live.checkpoint();
+        const expected = await this.live.stateHash();
         await copy.load(describe(this.live, base), this.live.snapshot());
         return expected;
       });
-      const difference = differenceOf(checkpoint, await copy.host.checkpoint());
+      const difference = differenceOf(stateHash, await copy.host.stateHash());
       if (difference !== null) throw notRestored(difference);
       return await use(copy);
     });
@@ -102,14 +102,14 @@ export class Copies {
   async #rebuild(copy: Shadow): Promise<Rebuilt> {
     const { options, members, signal } = this.worker;
     const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
-    const checkpoint = await this.liveCheckpoint();
-    const start = proven.find(({ snapshot }) => snapshot.id.index <= checkpoint.index);
+    const stateHash = await this.liveStateHash();
+    const start = proven.find(({ snapshot }) => snapshot.id.index <= stateHash.index);
     if (start !== undefined) await copy.restore(start.snapshot);
-    await copy.catchUp(checkpoint.index);
-    const difference = differenceOf(checkpoint, await copy.host.checkpoint());
+    await copy.catchUp(stateHash.index);
+    const difference = differenceOf(stateHash, await copy.host.stateHash());
     if (difference !== null)
       throw new CopyDiffers(`the state that is rebuilt from ${originOf(start?.snapshot.id.index)} ${difference}`);
-    return { copy, checkpoint, start: start?.isWhole === true ? start.snapshot : null };
+    return { copy, stateHash, start: start?.isWhole === true ? start.snapshot : null };
   }
 }
 
@@ -121,5 +121,5 @@ export const emptyLog = (): ScriptoriumError => new ScriptoriumError('SNAPSHOT_R
 export const notRestored = (how: string): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
-    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend on the log alone, then deploy the correction with \`scriptorium swap --replay\``,
+    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend on the log alone, then deploy the correction with \`scriptorium upgrade-code --replay\``,
   );

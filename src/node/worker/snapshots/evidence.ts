@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { Shadow } from './shadow.ts';
 
@@ -23,15 +23,15 @@ export interface Answered {
 
 interface Rehearsal {
   readonly commands: readonly Uint8Array[];
-  readonly after: Checkpoint;
+  readonly after: StateHash;
 }
 
 export interface Evidence {
   /** Of the state that serves, at the index of the snapshot. */
-  readonly checkpoint: Checkpoint;
+  readonly stateHash: StateHash;
   readonly answers: readonly Answered[];
-  /** Resolves with a later checkpoint of the state that serves; always with the same one. */
-  later(): Promise<Checkpoint>;
+  /** Resolves with a later state hash of the state that serves; always with the same one. */
+  later(): Promise<StateHash>;
   /** Commands that were applied a second time after `later`. The state that serves cannot do that. */
   readonly rehearsal: Rehearsal | null;
 }
@@ -74,15 +74,15 @@ export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
 
 /** Says what a copy does differently that was just restored; null if nothing. The copy is of no use afterwards. */
 export async function findFault(restored: Shadow, evidence: Evidence): Promise<string | null> {
-  const { checkpoint, answers, rehearsal } = evidence;
+  const { stateHash, answers, rehearsal } = evidence;
   const { host } = restored;
-  const atOnce = differenceOf(checkpoint, await host.checkpoint());
+  const atOnce = differenceOf(stateHash, await host.stateHash());
   if (atOnce !== null) return atOnce;
   const answered = await findOtherAnswer(host, answers);
   if (answered !== null) return answered;
   const later = await evidence.later();
   await restored.catchUp(later.index);
-  const afterwards = differenceOf(later, await host.checkpoint());
+  const afterwards = differenceOf(later, await host.stateHash());
   if (afterwards !== null || rehearsal === null) return afterwards;
   const isSame = differenceOf(rehearsal.after, await restored.rehearse(rehearsal.commands)) === null;
   return isSame ? null : 'answers differently when the last commands are given to it again';

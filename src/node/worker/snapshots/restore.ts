@@ -14,12 +14,12 @@ export interface SnapshotSource {
 
 /** Rejects with CODE_MISSING if the snapshot's code cannot run here, STATE_MACHINE_FAILED, or the error of `blocks`. */
 export async function restoreBlocks(
-  host: Pick<StateHost, 'swap' | 'restore'>,
+  host: Pick<StateHost, 'upgradeCode' | 'restore'>,
   { id, code, machine }: Described,
   blocks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   // Without a name, any state machine that can read the state may go on.
-  if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0, id.index);
+  if (code !== null || machine !== '') await host.upgradeCode(namingCommand(machine, code ?? undefined), 0, id.index);
   await host.restore(id.index, blocks);
 }
 
@@ -30,7 +30,7 @@ export async function restoreBlocks(
 export function restoreFrom(
   { access, scribes, signal }: SnapshotSource,
   snapshot: Snapshot,
-  host: Pick<StateHost, 'swap' | 'restore'>,
+  host: Pick<StateHost, 'upgradeCode' | 'restore'>,
   through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
   return restoreBlocks(host, snapshot, through(readSnapshot(access, scribes, snapshot, signal)));

@@ -3,7 +3,7 @@
  * copy that serves clients never waits for it.
  */
 
-import { type Index, lastIndex, type SnapshotBase, type Swap } from '../../../core/types.ts';
+import { type Index, lastIndex, type SnapshotBase, type CodeUpgrade } from '../../../core/types.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import type { Described } from '../../../net/rpc/snapshots.ts';
 import {
@@ -14,7 +14,7 @@ import {
   sessionHeaderAt,
 } from '../../../wire/batch/entries.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Checkpoint } from '../../machine/checkpoint.ts';
+import type { StateHash } from '../../machine/state-hash.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from '../apply/poison-entries.ts';
@@ -93,7 +93,7 @@ export class Shadow {
     )) {
       if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
       const skipped = poison.skippedIn(batch.firstIndex, lastIndex(batch));
-      if (batch.swap !== undefined && skipped === undefined) await this.#swap(batch.swap, batch.firstIndex);
+      if (batch.codeUpgrade !== undefined && skipped === undefined) await this.#upgradeCode(batch.codeUpgrade, batch.firstIndex);
       const runnable = machineBatch(batch, false, skipped);
       this.#waiting.push(runnable);
       this.#waitingBytes += batch.bytes.length;
@@ -120,7 +120,7 @@ export class Shadow {
   }
 
   /** Applies commands as if they came next in the log. The copy cannot follow the log afterwards. */
-  async rehearse(commands: readonly Uint8Array[]): Promise<Checkpoint> {
+  async rehearse(commands: readonly Uint8Array[]): Promise<StateHash> {
     const writer = new EntryWriter();
     for (const command of commands) writer.append(command);
     if (this.#base !== null && commands.length > 0) {
@@ -128,13 +128,13 @@ export class Shadow {
       const place = { firstIndex: this.host.appliedIndex + 1, term: id.term, timestampMillis };
       await this.host.apply([{ ...place, wantsResults: false, ...writer.take() }]);
     }
-    return await this.host.checkpoint();
+    return await this.host.stateHash();
   }
 
-  async #swap(swap: Swap, index: Index): Promise<void> {
+  async #upgradeCode(codeUpgrade: CodeUpgrade, index: Index): Promise<void> {
     await this.#apply();
     await this.#applying;
-    await this.host.swap(swap, index);
+    await this.host.upgradeCode(codeUpgrade, index);
     this.#sections = [];
     this.#sectionsBytes = 0;
   }

@@ -7,7 +7,7 @@ import { pause, systemClock } from '../../../base/clock.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import { type Described, listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Checkpoint } from '../../machine/checkpoint.ts';
+import type { StateHash } from '../../machine/state-hash.ts';
 import { isSameCode } from '../../machine/code.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { Copies } from './copies.ts';
@@ -20,11 +20,11 @@ const MAX_PAUSE_MILLIS = 50;
 /** How long to wait for the commands that prove the snapshot, and how often to look. */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
-export interface Captured extends Pick<Evidence, 'checkpoint' | 'answers'> {
+export interface Captured extends Pick<Evidence, 'stateHash' | 'answers'> {
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
   /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were proven before. */
-  readonly later: Checkpoint;
+  readonly later: StateHash;
 }
 
 /** The blocks of the newest snapshot, if no command has come since. Under synthetic load, they only need a later index. */
@@ -46,7 +46,7 @@ async function newestBy({ options, members, signal }: Copies['worker'], code: Ma
 }
 
 export class SmallState {
-  /** The code of the last trial, and whether it has survived what the log never asks of it. */
+  /** The code that was last tested, and whether it has survived what the log never asks of it. */
   #tried: { readonly code: MachineCode; readonly survives: boolean } | null = null;
 
   /**
@@ -58,16 +58,16 @@ export class SmallState {
     const { code } = copies.live;
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
-    const { index } = copied.checkpoint;
+    const { index } = copied.stateHash;
     // Under a load of commands, the scribes need not be asked.
     const proven = driver.tally.lastChange < index ? await provenBlocks(copies, code, index) : null;
-    if (proven !== null) return { ...copied, blocks: proven, later: copied.checkpoint };
+    if (proven !== null) return { ...copied, blocks: proven, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
     for (let waited = 0; driver.tally.commandBytes < enough; waited += FOLLOWING_MILLIS.step) {
       if (waited >= FOLLOWING_MILLIS.max || signal.aborted) return null;
       await pause(FOLLOWING_MILLIS.step);
     }
-    return { ...copied, later: await copies.liveCheckpoint() };
+    return { ...copied, later: await copies.liveStateHash() };
   }
 
   #copy({ live, worker }: Copies, code: MachineCode): Promise<Omit<Captured, 'later'> | null> {
@@ -75,7 +75,7 @@ export class SmallState {
       if (base === null || !isSameCode(live.code, code)) return null;
       const until = systemClock.now() + MAX_PAUSE_MILLIS;
       const isLate = (): boolean => systemClock.now() > until;
-      const checkpoint = await live.checkpoint();
+      const stateHash = await live.stateHash();
       const blocks: Uint8Array[] = [];
       let bytes = 0;
       for await (const block of live.snapshot()) {
@@ -84,7 +84,7 @@ export class SmallState {
         blocks.push(block);
       }
       const answers = await answersOf(live, [...worker.driver.live.recentQueries, EMPTY_QUERY], isLate);
-      return isLate() ? null : { described: describe(live, base), blocks, checkpoint, answers };
+      return isLate() ? null : { described: describe(live, base), blocks, stateHash, answers };
     });
   }
 

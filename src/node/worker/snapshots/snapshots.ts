@@ -10,7 +10,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import type { StateCopy } from '../engine.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
-import type { Checkpointer } from '../replay/checkpointer.ts';
+import type { StateHashWriter } from '../replay/state-hash-writer.ts';
 import { computesAlike } from '../replay/node-version.ts';
 import type { ReplayGuard } from '../replay/replay-guard.ts';
 import type { RunningWorker } from '../running-worker.ts';
@@ -27,7 +27,7 @@ const URGENT_GROWTH = 1 / 4;
 export class Snapshots {
   readonly #worker: RunningWorker;
   readonly #guard: ReplayGuard;
-  readonly #checkpointer: Checkpointer | null;
+  readonly #stateHashWriter: StateHashWriter | null;
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
   #turn: Promise<unknown> = Promise.resolve();
@@ -37,8 +37,8 @@ export class Snapshots {
   /** The failures in a row, and the entry that the last attempt was to cover. */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
-  constructor(worker: RunningWorker, guard: ReplayGuard, checkpointer: Checkpointer | null) {
-    this.#checkpointer = checkpointer;
+  constructor(worker: RunningWorker, guard: ReplayGuard, stateHashWriter: StateHashWriter | null) {
+    this.#stateHashWriter = stateHashWriter;
     this.#guard = guard;
     this.#worker = worker;
     this.#delegation = new Delegation(worker);
@@ -63,7 +63,7 @@ export class Snapshots {
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
-    if (this.#guard.isUnconfirmed) await this.#checkpointer?.awaitTakeOver();
+    if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
     // Full disks commit nothing until a snapshot has freed them.
@@ -106,7 +106,7 @@ export class Snapshots {
 
   /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#forTrial(async (copies) => {
+    return this.#forDryRun(async (copies) => {
       this.#check();
       try {
         return await copies.withRebuilt(({ copy }) => use(copy));
@@ -126,12 +126,12 @@ export class Snapshots {
    * it differs.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#forTrial((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
+    return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
   }
 
   /** Calls `use` with a throw-away state machine that has no state yet. */
   withEmptyCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#forTrial((copies) => copies.withEmpty(use));
+    return this.#forDryRun((copies) => copies.withEmpty(use));
   }
 
   /**
@@ -199,7 +199,7 @@ export class Snapshots {
     return new Copies(this.#worker, urgentBytes, () => this.#urgent > 0);
   }
 
-  #forTrial<T>(work: (copies: Copies) => Promise<T>): Promise<T> {
+  #forDryRun<T>(work: (copies: Copies) => Promise<T>): Promise<T> {
     return this.urgently(() => this.#inTurn(() => work(this.#copies())));
   }
 
@@ -291,7 +291,7 @@ class Delegation {
     }
   }
 
-  /** The followers that serve, which one that has differed from a checkpoint does not; those with the fewest failures first. */
+  /** The followers that serve, which one that has differed from a state hash does not; those with the fewest failures first. */
   async #fitFollowers(): Promise<string[]> {
     const { peers, followers, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);

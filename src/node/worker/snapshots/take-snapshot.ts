@@ -6,7 +6,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Checkpoint } from '../../machine/checkpoint.ts';
+import type { StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
 import { answersOf, type Evidence, FOLLOWING_BYTES, findFault, unlessItDies } from './evidence.ts';
@@ -66,18 +66,18 @@ export class SnapshotAttempt {
     }
   }
 
-  async #storeCopy({ copy, checkpoint, start }: Rebuilt): Promise<Stored> {
-    if (start?.id.index === checkpoint.index) return { snapshot: start, evidence: null };
+  async #storeCopy({ copy, stateHash, start }: Rebuilt): Promise<Stored> {
+    if (start?.id.index === stateHash.index) return { snapshot: start, evidence: null };
     if (copy.base === null) throw emptyLog();
     const later = this.#later();
     const snapshot = await this.#storage.store(describe(copy.host, copy.base), copy.blocks());
     const queries = [...this.#queries, ...this.#copies.worker.driver.live.recentQueries, EMPTY_QUERY];
     const answers = await unlessItDies(answersOf(copy.host, queries));
-    if (answers === null) return { snapshot, evidence: { checkpoint, later, answers: [], rehearsal: null } };
+    if (answers === null) return { snapshot, evidence: { stateHash, later, answers: [], rehearsal: null } };
     await copy.catchUp((await later()).index);
     const commands = copy.lastCommands();
     const after = await unlessItDies(copy.rehearse(commands));
-    return { snapshot, evidence: { checkpoint, later, answers, rehearsal: after && { commands, after } } };
+    return { snapshot, evidence: { stateHash, later, answers, rehearsal: after && { commands, after } } };
   }
 
   /** The worker applies no entry meanwhile. Its state is asked only what it has answered before. */
@@ -85,9 +85,9 @@ export class SnapshotAttempt {
     const { live, worker } = this.#copies;
     const { snapshot, ...seen } = await worker.driver.live.whilePaused(async (base) => {
       if (base === null) throw emptyLog();
-      const checkpoint = await live.checkpoint();
+      const stateHash = await live.stateHash();
       const answers = await answersOf(live, [...worker.driver.live.recentQueries]);
-      return { checkpoint, answers, snapshot: await this.#storage.store(describe(live, base), live.snapshot()) };
+      return { stateHash, answers, snapshot: await this.#storage.store(describe(live, base), live.snapshot()) };
     });
     return { snapshot, evidence: { ...seen, later: this.#later(), rehearsal: null } };
   }
@@ -110,14 +110,14 @@ export class SnapshotAttempt {
     if (fault !== null) throw notRestored(fault);
   }
 
-  /** Returns `Evidence.later`. The checkpoint is made when it is first asked for, or when enough has followed. */
-  #later(): () => Promise<Checkpoint> {
+  /** Returns `Evidence.later`. The state hash is made when it is first asked for, or when enough has followed. */
+  #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
-    let checkpoint: Promise<Checkpoint> | null = null;
-    const later = (): Promise<Checkpoint> => {
-      checkpoint ??= this.#copies.liveCheckpoint();
-      return checkpoint;
+    let stateHash: Promise<StateHash> | null = null;
+    const later = (): Promise<StateHash> => {
+      stateHash ??= this.#copies.liveStateHash();
+      return stateHash;
     };
     const poll = (): void => {
       if (driver.tally.commandBytes < enough) this.#cancelPoll = systemClock.setTimer(POLL_MILLIS, poll);

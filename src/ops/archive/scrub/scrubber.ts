@@ -125,7 +125,7 @@ export class Scrubber {
           continue;
         }
         const segment = await this.segment(piece, effort);
-        const codes = segment?.batches.map(({ swap }) => swap?.to) ?? [];
+        const codes = segment?.batches.map(({ codeUpgrade }) => codeUpgrade?.to) ?? [];
         await needs(Math.max(from, piece.firstIndex - 1), segment?.packs.filter((id) => !isDead(id)) ?? [], codes);
         yield piece.lastMillis;
       }

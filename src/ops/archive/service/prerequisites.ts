@@ -44,9 +44,9 @@ export class Prerequisites {
   async ofSegment(batches: readonly Batch[]): Promise<readonly number[]> {
     const first = batches[0]!.firstIndex;
     const last = lastIndex(batches.at(-1)!);
-    const swaps = batches.filter(({ swap }) => swap !== undefined);
-    for (const { swap } of swaps) await this.#putBundle(swap!.to);
-    await this.#learn(swaps.at(-1)?.firstIndex ?? first - 1, last);
+    const codeUpgrades = batches.filter(({ codeUpgrade }) => codeUpgrade !== undefined);
+    for (const { codeUpgrade } of codeUpgrades) await this.#putBundle(codeUpgrade!.to);
+    await this.#learn(codeUpgrades.at(-1)?.firstIndex ?? first - 1, last);
     const needed = this.#table.committedIn(first, last);
     const { archive, signal } = this.#parts;
     for (const id of needed.filter((one) => this.#unread.has(one))) {
@@ -74,11 +74,11 @@ export class Prerequisites {
     for (const id of this.#table.forgetBefore(index)) this.#packs.delete(id);
   }
 
-  /** Learns of the packs that were committed up to `index`. Only the code that runs from `swappedAt` on tells if there can be any. */
-  #learn(swappedAt: Index, index: Index): Promise<void> {
+  /** Learns of the packs that were committed up to `index`. Only the code that runs from `upgradedAt` on tells if there can be any. */
+  #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
     const learn = async (): Promise<void> => {
-      const catalog = await worker.livePacks(index, swappedAt);
+      const catalog = await worker.livePacks(index, upgradedAt);
       if (catalog === null) return;
       const table = this.#table;
       const known = table.through;

@@ -77,8 +77,8 @@ async function findChange(
   let changedAt = null as number | null;
   let done = 0;
   for await (const batches of route.log(start, after)) {
-    for (const { swap, firstIndex } of batches)
-      if (swap !== undefined && !isNamingCommand(swap)) changedAt = firstIndex;
+    for (const { codeUpgrade, firstIndex } of batches)
+      if (codeUpgrade !== undefined && !isNamingCommand(codeUpgrade)) changedAt = firstIndex;
     last = lastIndex(batches.at(-1)!);
     progress?.(`reading the archive from entry ${after.index + 1}`, Math.min(1, ++done / length));
   }

@@ -264,7 +264,7 @@ class Copy {
     const total = route.plan().segments.length;
     let done = 0;
     for await (const batches of route.log(start, this.#last, (ids) => this.#copyPacks(ids))) {
-      for (const { swap } of batches) await this.#copyBundle(swap?.to);
+      for (const { codeUpgrade } of batches) await this.#copyBundle(codeUpgrade?.to);
       if (this.#isCold) for (const batch of batches) await this.#gatherBody(batch);
       const last = batches.at(-1)!;
       if (last.term > this.#last.term) scribes.enterTerm(last.term);

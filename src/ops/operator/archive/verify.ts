@@ -121,7 +121,7 @@ class Check {
     // Retention leaves the segment that holds the oldest snapshot's last entry, but not the packs that were dead by then.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
     for (const id of packs) if (!isDead(id)) await this.#pack(id);
-    for (const { swap } of batches) await this.#bundle(swap?.to);
+    for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);
   }
 
   async result(): Promise<Verified> {

@@ -220,7 +220,7 @@ class Feed {
     yield* readClusterLog(this.#access, this.#scribes.addresses, reader.last, end);
   }
 
-  /** Checkpoints follow the last command. Null unless the snapshot shows that it covers no command from the entry `from` on. */
+  /** State hashes follow the last command. Null unless the snapshot shows that it covers no command from the entry `from` on. */
   async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
     const { since, signal } = this.#options;
     const reader = new CommandReader(Number(since ?? 0));

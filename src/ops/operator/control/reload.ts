@@ -1,5 +1,5 @@
 /**
- * Hot reloading. Keeps a cluster on the code that is on the disk: swaps it in whenever the module, or a file that it
+ * Hot reloading. Keeps a cluster on the code that is on the disk: upgrades the code whenever the module, or a file that it
  * imports, is saved.
  */
 
@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { pause } from '../../../base/clock.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './members.ts';
-import { swapCode } from './swap.ts';
+import { upgradeCode } from './upgrade-code.ts';
 
 /** One save is several events, and a formatter may write again right after the editor. */
 const SETTLE_MILLIS = 50;
@@ -82,10 +82,10 @@ export class Reloader {
   #isSaved = false;
   #isBusy = false;
   #isStopped = false;
-  /** Code was swapped or has failed since the last `taken`. */
+  /** Code was upgraded or has failed since the last `taken`. */
   #owesReport = false;
 
-  /** Compares at once: the files may have changed while the cluster was down, even back to code that a swap has replaced. */
+  /** Compares at once: the files may have changed while the cluster was down, even back to code that a code upgrade has replaced. */
   constructor(contacts: Contacts, path: string, listener: ReloadListener, settings?: SettingsSource) {
     this.#settings = settings;
     this.#contacts = contacts;
@@ -99,7 +99,7 @@ export class Reloader {
     this.#watcher?.close();
   }
 
-  /** One swap at a time. All saves during it make one more. */
+  /** One code upgrade at a time. All saves during it make one more. */
   async #saved(): Promise<void> {
     this.#isSaved = true;
     if (this.#isBusy) return;
@@ -128,7 +128,7 @@ export class Reloader {
     const source = { module: pathToFileURL(this.#path), settings: this.#settings?.read() };
     const { offered } = await CodeLibrary.open(source, (path) => watcher.add(path));
     const isNew = (await findLeader(this.#contacts)).status.code !== offered.hash;
-    if (isNew) await swapCode(this.#contacts, offered);
+    if (isNew) await upgradeCode(this.#contacts, offered);
     this.#owesReport ||= isNew;
     // After another save, what serves may not be what is saved.
     if (this.#isSaved || !this.#owesReport) return;

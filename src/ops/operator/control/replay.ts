@@ -44,7 +44,7 @@ export async function replay(
     const skipped = await skippedIn(history);
     for await (const batch of history.batches()) {
       const left = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
-      if (batch.swap !== undefined && !isNamingCommand(batch.swap) && left.length === 0)
+      if (batch.codeUpgrade !== undefined && !isNamingCommand(batch.codeUpgrade) && left.length === 0)
         throw writtenByTwo(batch.firstIndex);
       const task = machineBatch(batch, true, left.length > 0 ? left : undefined);
       const answers = await Promise.all(hosts.map((host) => host.apply([task])));

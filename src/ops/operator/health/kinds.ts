@@ -143,7 +143,7 @@ export const JUDGED_ALARMS = {
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',
-    remedy: 'mend what the error names, then run `snapshot take`; a corrected `snapshot` needs `swap --replay`',
+    remedy: 'mend what the error names, then run `snapshot take`; a corrected `snapshot` needs `upgrade-code --replay`',
   },
   'overdue-snapshot': {
     severity: 'bad',

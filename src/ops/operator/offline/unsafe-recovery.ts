@@ -338,7 +338,7 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
   }
   for await (const batches of history.read()) {
     await target.append(batches.map(inOldestProtocol));
-    codes.push(...batches.flatMap(({ swap }) => swap?.to ?? []));
+    codes.push(...batches.flatMap(({ codeUpgrade }) => codeUpgrade?.to ?? []));
   }
   if (compareIds(history.last, plan.through) !== 0) throw changed();
   // A bundle that nobody can read may still come from a worker that is started with it.

@@ -1,4 +1,4 @@
-/** Starts a second cluster on a copy of the disks, as somebody does for a trial. It sees the same store, and is not told to keep out. */
+/** Starts a second cluster on a copy of the disks, as somebody does for an experiment. It sees the same store, and is not told to keep out. */
 import { existsSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -40,7 +40,7 @@ test('`rollback` names its losses first, takes the old code from the scribes, an
   const { security, release } = await openSecurity(where.tls);
   context.after(release);
   const link = await connectTo(first.address, { ...cluster.contacts, security });
-  await link.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code }));
+  await link.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step: 'order', code }));
   link.close();
   await first.kill();
   const worker = await cluster.start(0, module);

@@ -5,7 +5,7 @@ import { answerOf } from '../../../../src/apps/typed/client/outcomes.ts';
 import { stateQuery } from '../../../../src/apps/typed/client/state.ts';
 import { MAX_DEPTH } from '../../../../src/apps/typed/values/kinds.ts';
 import { defineMachine, type StateOptions, type StatePage } from '../../../../src/machine.ts';
-import { MAX_PREVIEW_BYTES } from '../../../../src/wire/client-protocol.ts';
+import { MAX_DRY_RUN_ANSWER_BYTES } from '../../../../src/wire/client-protocol.ts';
 
 const state = {
   users: new Map<unknown, unknown>([
@@ -50,6 +50,6 @@ test('the deepest and the heaviest values have pages too', () => {
   const deep = Array.from({ length: MAX_DEPTH - 1 }).reduce<unknown[]>((inner) => [inner], []);
   for (const value of [deep, Array(100).fill(1n << 400_000n)]) {
     const machine = defineMachine({ name: 'm', state: () => value, commands: () => ({}) })(undefined);
-    assert.ok(machine.read(stateQuery({})).length < MAX_PREVIEW_BYTES);
+    assert.ok(machine.read(stateQuery({})).length < MAX_DRY_RUN_ANSWER_BYTES);
   }
 });

@@ -94,7 +94,7 @@ test('the command line', async (context) => {
   const home = writeTree({ 'cluster.json': JSON.stringify(cluster.file), 'seven.json': '{ "priceCents": 7 }' });
   const place = ['--cluster', join(home, 'cluster.json')];
   const machine = ['--machine', fileURLToPath(SHOP), ...place];
-  const swap = (...flags: string[]) => scriptorium('swap', ...machine, ...flags);
+  const upgradeCode = (...flags: string[]) => scriptorium('upgrade-code', ...machine, ...flags);
 
   await context.test('`replay` finds the first answer that other settings change', async () => {
     const baseline = ['--baseline', fileURLToPath(SHOP), '--baseline-settings', '{"priceCents":5}'];
@@ -109,19 +109,19 @@ test('the command line', async (context) => {
     assert.match(stdout, /the first different answer/);
   });
 
-  await context.test('`swap` refuses settings that the schema refuses', async () => {
-    assert.match((await swap('--machine-settings', '{"priceCents":"7"}')).stderr, /refuses its settings: priceCents/);
+  await context.test('`upgrade-code` refuses settings that the schema refuses', async () => {
+    assert.match((await upgradeCode('--machine-settings', '{"priceCents":"7"}')).stderr, /refuses its settings: priceCents/);
     assert.equal((await view(worker)).priceCents, 5);
   });
 
-  await context.test('`swap --dry-run` refuses settings under which a recent call throws', async () => {
-    const { code, stdout } = await swap('--dry-run', '--machine-settings', '{"priceCents":0}');
+  await context.test('`upgrade-code --dry-run` refuses settings under which a recent call throws', async () => {
+    const { code, stdout } = await upgradeCode('--dry-run', '--machine-settings', '{"priceCents":0}');
     assert.equal(code, 5);
     assert.match(stdout, /refused: .*share: .*Division by zero/);
   });
 
-  await context.test('`swap` changes the settings without a restart', async () => {
-    await succeed('swap', ...machine, '--machine-settings', join(home, 'seven.json'));
+  await context.test('`upgrade-code` changes the settings without a restart', async () => {
+    await succeed('upgrade-code', ...machine, '--machine-settings', join(home, 'seven.json'));
     assert.equal(await buy(worker), 12);
   });
 
@@ -138,14 +138,14 @@ test('the command line', async (context) => {
     assert.doesNotMatch(stdout, /going back .* is possible/);
   });
 
-  await context.test('a restart with the settings from before does not undo the swap', async () => {
+  await context.test('a restart with the settings from before does not undo the code upgrade', async () => {
     worker = await cluster.start(0, SHOP, { priceCents: 5 });
     assert.equal(await buy(worker), 19);
     assert.equal(worker.status().deploy, null);
   });
 
-  await context.test('`swap` without settings keeps those that are in force', async () => {
-    await succeed('swap', ...machine);
+  await context.test('`upgrade-code` without settings keeps those that are in force', async () => {
+    await succeed('upgrade-code', ...machine);
     assert.equal(await buy(worker), 26);
   });
 });

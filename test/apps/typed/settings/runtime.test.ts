@@ -99,7 +99,7 @@ const valued = (surcharge: number) =>
   });
 const migrated = () => run(valued(0), { priceCents: 5 }, new Running(counted));
 
-/** The part of a deploy's trial that compares the migrations of the old code and the new. */
+/** The part of a deploy's dry run that compares the migrations of the old code and the new. */
 function compareOutlines(old: Running, next: Running): void {
   const [outline] = decodeOutcomes(old.machine.read(Uint8Array.of(TYPED_QUERY.outline)), 1);
   next.machine.read(Buffer.concat([Uint8Array.of(TYPED_QUERY.checkOutline), outline!.value]));

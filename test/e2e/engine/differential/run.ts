@@ -182,9 +182,9 @@ async function lead(
   cleanups: (() => unknown)[],
 ) {
   const feed = await Feed.load(control, [EMPTY_STATE]);
-  const log: Pick<EngineLog, 'append' | 'appendCheckpoint' | 'catchUp'> = {
-    appendCheckpoint: () => {
-      throw new Error('no checkpoint was asked for');
+  const log: Pick<EngineLog, 'append' | 'appendStateHash' | 'catchUp'> = {
+    appendStateHash: () => {
+      throw new Error('no state hash was asked for');
     },
     catchUp: async () => {},
     append: (_term, entry) => {

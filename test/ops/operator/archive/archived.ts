@@ -59,10 +59,10 @@ export async function archivedCluster(context: TestContext, key: ArchiveKey | nu
   async function segment(until: number): Promise<readonly Batch[]> {
     const batches: Batch[] = [];
     for await (const batch of readClusterLog(where, where.scribes, last, { until })) batches.push(batch);
-    for (const { swap } of batches)
-      if (swap !== undefined)
-        for await (const bundle of readBundles(where, where.scribes, swap.to.hash, MAX_BUNDLE_BYTES))
-          await archive.putBundle(swap.to.hash, bundle);
+    for (const { codeUpgrade } of batches)
+      if (codeUpgrade !== undefined)
+        for await (const bundle of readBundles(where, where.scribes, codeUpgrade.to.hash, MAX_BUNDLE_BYTES))
+          await archive.putBundle(codeUpgrade.to.hash, bundle);
     await archive.putSegment({ batches, packs: [] });
     last = { index: lastIndex(batches.at(-1)!), term: batches.at(-1)!.term };
     return batches;

@@ -25,25 +25,25 @@ import { archivedCluster, damage, FORMAT, filesOf, restore, startCluster } from 
 
 /**
  * Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. The indexes
- * `a` and `e` are those of the checkpoints after these commands, which would else come at any time.
+ * `a` and `e` are those of the state hashes after these commands, which would else come at any time.
  */
 async function history(context: TestContext, key: ArchiveKey | null = null) {
   const old = await archivedCluster(context, key);
-  const checkpointAfter = (index: number): Promise<number> =>
-    waitFor('a checkpoint', async () => {
+  const stateHashAfter = (index: number): Promise<number> =>
+    waitFor('a state hash', async () => {
       const log = readClusterLog(old.where, old.where.scribes, undefined, { until: old.worker.status().appliedIndex });
       for await (const { note, firstIndex } of log)
-        if (note?.kind === 'checkpoint' && note.index > index) return firstIndex;
+        if (note?.kind === 'stateHash' && note.index > index) return firstIndex;
       return undefined;
     });
-  const a = await checkpointAfter(await old.write('a'));
+  const a = await stateHashAfter(await old.write('a'));
   await old.segment(a);
   await old.snapshot();
   const client = await Client.connect({ clusterId: old.where.clusterId, workers: [old.address] });
   const b = (await client.proposeBatch(['b', 'c', 'd'].map((text) => Buffer.from(text)))).firstIndex;
   await client.close();
   await old.segment(b);
-  const e = await checkpointAfter(await old.write('e'));
+  const e = await stateHashAfter(await old.write('e'));
   await old.segment(e);
   await old.snapshot();
   const f = await old.write('f');

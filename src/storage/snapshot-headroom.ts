@@ -1,5 +1,5 @@
 /**
- * Keeps a checkpoint that is too large from filling the disk for good. Segments are freed oldest first, so its space comes back
+ * Keeps a snapshot that is too large from filling the disk for good. Segments are freed oldest first, so its space comes back
  * only when all that is older has been copied behind it. It must therefore give up while there is room for copying.
  */
 import { statfs } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import type { Journal } from './journal.ts';
 
 const SEGMENTS_FOR_COPYING = 2;
 
-export class CheckpointHeadroom {
+export class SnapshotHeadroom {
   readonly #journal: Journal;
   readonly #directory: string;
   #wasShort = false;
@@ -35,14 +35,14 @@ export class CheckpointHeadroom {
   }
 
   /**
-   * Throws NO_SPACE if a checkpoint that has written so much must give up. A small one may use the last room, because it is
+   * Throws NO_SPACE if a snapshot that has written so much must give up. A small one may use the last room, because it is
    * the way to free more. Attempts that follow a refusal may not.
    */
   async check(writtenBytes: number): Promise<void> {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;
     this.#wasShort = await this.#hasLessThan(SEGMENTS_FOR_COPYING);
     if (!this.#wasShort) return;
-    const message = `the checkpoint was not saved: after ${writtenBytes} bytes, ${this.#directory} is nearly full; free space`;
+    const message = `the snapshot was not saved: after ${writtenBytes} bytes, ${this.#directory} is nearly full; free space`;
     throw new ScriptoriumError('NO_SPACE', message, { outcome: 'not-executed' });
   }
 }

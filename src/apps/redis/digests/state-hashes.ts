@@ -1,13 +1,13 @@
 /**
- * How a Redis server hashes its state for the checkpoints in the log. The worker decides when, and acts on a difference.
+ * How a Redis server hashes its state for the state hashes in the log. The worker decides when, and acts on a difference.
  *
  * Hashing all keys at once would block the server. So the leader walks them in short steps, and each step gives a check: the digests of
- * some slices of keys, which hold at one offset in the stream of effects. A check is logged as a checkpoint at that offset. The other
+ * some slices of keys, which hold at one offset in the stream of effects. A check is logged as a state hash at that offset. The other
  * servers digest the same slices when they come to it.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
-import { MAX_CHECKPOINT_BYTES } from '../../../wire/batch/replay-note.ts';
+import { MAX_STATE_HASH_BYTES } from '../../../wire/batch/replay-note.ts';
 import { command } from '../../resp/encode.ts';
 import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';
@@ -153,7 +153,7 @@ const BYTES_PER_MILLI = 64;
  * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects if the server refuses or is
  * gone. `unrepaired` gives the keys that are left out, because the effects that make them exact are still to come.
  */
-export function logCheckpoints(
+export function logStateHashes(
   control: Control,
   barrier: CommitBarrier,
   unrepaired: () => ReadonlySet<string>,
@@ -168,11 +168,11 @@ export function logCheckpoints(
           const { offset, check, next, millis } = step;
           const pauseMillis = Math.max(millis / TIME_SHARE, check.body.length / BYTES_PER_MILLI);
           goOn = () => idleClock.setTimer(pauseMillis, next.length > 0 ? () => stepFrom(next) : resolve);
-          const checkpoint = (): Uint8Array | null => {
+          const stateHash = (): Uint8Array | null => {
             const bytes = encodeCheck(without(check, unrepaired()));
-            return bytes.length <= MAX_CHECKPOINT_BYTES ? bytes : null; // too many long names
+            return bytes.length <= MAX_STATE_HASH_BYTES ? bytes : null; // too many long names
           };
-          return { offset, checkpoint };
+          return { offset, stateHash };
         },
         reached: () => goOn(),
       });

@@ -1,8 +1,8 @@
 /**
- * Writes and reads the checkpoints of an engine. `ReplayGuard` acts on a difference, as it does for a state machine.
+ * Writes and reads the state hashes of an engine. `ReplayGuard` acts on a difference, as it does for a state machine.
  *
  * A state machine hashes its whole state at a mark in the log. An engine cannot do that: the leader's server is ahead of the log, and
- * its state may be too large to hash at once. So the server hashes one part after another, and puts each checkpoint at the place among
+ * its state may be too large to hash at once. So the server hashes one part after another, and puts each state hash at the place among
  * its effects where that holds. One such series over the whole state is a pass. This file decides when a pass is due: after a change of
  * the state, and for a worker that has joined or caught up. Nothing else leads to a pass, so an idle log comes to rest.
  */
@@ -15,28 +15,28 @@ import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
 import type { Batch, Index, Term } from '../../../core/types.ts';
 import { encodeNoteBatch } from '../../../wire/batch/batch.ts';
-import { MAX_CHECKPOINT_BYTES } from '../../../wire/batch/replay-note.ts';
+import { MAX_STATE_HASH_BYTES } from '../../../wire/batch/replay-note.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { EngineServer } from '../engine.ts';
 import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 
 /** The pause before each pass. */
 const PAUSE_MILLIS = 1000;
-/** A leader that has stopped before a checkpoint tries so often to pass the lead on. The others may need a moment to link to it. */
+/** A leader that has stopped before a state hash tries so often to pass the lead on. The others may need a moment to link to it. */
 const TRANSFER_ATTEMPTS = 3;
 const TRANSFER_PAUSE_MILLIS = 1000;
 
-export class EngineCheckpoints implements DriverObserver {
+export class EngineStateHashes implements DriverObserver {
   readonly #worker: RunningWorker;
   readonly #guard: EngineGuard;
   readonly #server: EngineServer;
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
-  /** Whether some follower was behind when the last pass began. Checkpoints may expire, so it gets another pass when it has caught up. */
+  /** Whether some follower was behind when the last pass began. State hashes may expire, so it gets another pass when it has caught up. */
   #awaitsFollower = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
-  /** The term in which this server last appended a checkpoint. It need not verify its own. */
+  /** The term in which this server last appended a state hash. It need not verify its own. */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   readonly #transfers: PeriodicTask | null;
@@ -55,17 +55,17 @@ export class EngineCheckpoints implements DriverObserver {
     worker.driver.observe(this);
   }
 
-  /** See `EngineLog.requestCheckpoints`. */
+  /** See `EngineLog.requestStateHashes`. */
   request(): void {
     this.#isDue = true;
     this.#schedule();
   }
 
-  /** See `EngineLog.appendCheckpoint`. */
+  /** See `EngineLog.appendStateHash`. */
   append(term: Term, hashes: Uint8Array): boolean {
     const { driver } = this.#worker;
-    if (hashes.length > MAX_CHECKPOINT_BYTES) {
-      const message = `a checkpoint has ${hashes.length} bytes, and at most ${MAX_CHECKPOINT_BYTES} are allowed; hash smaller parts`;
+    if (hashes.length > MAX_STATE_HASH_BYTES) {
+      const message = `a state hash has ${hashes.length} bytes, and at most ${MAX_STATE_HASH_BYTES} are allowed; hash smaller parts`;
       throw new ScriptoriumError('TOO_LARGE', message);
     }
     if (!this.#leadsIn(term) || !driver.core.canPropose) return false;
@@ -74,14 +74,14 @@ export class EngineCheckpoints implements DriverObserver {
     return true;
   }
 
-  /** Whether the server is to verify a checkpoint that was logged in this term. */
+  /** Whether the server is to verify a state hash that was logged in this term. */
   mustVerify(term: Term): boolean {
-    return term !== this.#appendedTerm && this.#server.verifyCheckpoint !== undefined;
+    return term !== this.#appendedTerm && this.#server.verifyStateHash !== undefined;
   }
 
   /** The server must have applied the log up to `entry`, and no further. If its state differs, the worker's driver stops. */
   async compare(entry: Index, hashes: Uint8Array): Promise<void> {
-    const difference = (await this.#server.verifyCheckpoint?.(hashes)) ?? null;
+    const difference = (await this.#server.verifyStateHash?.(hashes)) ?? null;
     if (difference !== null && !this.#worker.driver.isStopped) this.#guard.engineDiffers(entry, difference);
   }
 
@@ -109,13 +109,13 @@ export class EngineCheckpoints implements DriverObserver {
     const { term } = driver.core;
     if (this.#passTerm === term || !(this.#isDue || this.#awaitsFollower)) return;
     if (!this.#leadsIn(term) || driver.appliedTerm !== term || !host.isNamed) return;
-    if (this.#server.logCheckpoints === undefined || followers().length === 0) return;
+    if (this.#server.logStateHashes === undefined || followers().length === 0) return;
     const { applied } = driver;
     this.#passTerm = term;
     this.#cancelPause();
     this.#cancelPause = systemClock.setTimer(PAUSE_MILLIS, async () => {
       await this.#worker.alarms
-        .attempt(FAILING_JOB, 'it cannot log a checkpoint', () => this.#pass(term, applied))
+        .attempt(FAILING_JOB, 'it cannot log a state hash', () => this.#pass(term, applied))
         .catch(() => {
           this.#isDue = true;
         });
@@ -132,11 +132,11 @@ export class EngineCheckpoints implements DriverObserver {
     this.#awaitsFollower = current.length < addresses.length;
     if (!this.#leadsIn(term) || (this.#awaitsFollower && !this.#isDue)) return;
     this.#isDue = false;
-    await this.#server.logCheckpoints?.();
+    await this.#server.logStateHashes?.();
   }
 
   /**
-   * This worker has stopped before a checkpoint. If it leads, no other can give it a snapshot, so it passes the lead to one that has not
+   * This worker has stopped before a state hash. If it leads, no other can give it a snapshot, so it passes the lead to one that has not
    * stopped. If there is none, the state of the old leader is lost. The log still has every committed effect, so the cluster goes on with
    * what these give, rather than with nothing.
    */

@@ -1,7 +1,7 @@
 /**
- * Writes the checkpoints of a state machine, with which `ReplayGuard` compares every worker's state. While this worker leads, it logs a
+ * Writes the state hashes of a state machine, with which `ReplayGuard` compares every worker's state. While this worker leads, it logs a
  * mark, at which every worker hashes its state, and then its own hashes. So no write waits for a hash. Only a change of the state, or a
- * worker that joins, leads to a checkpoint, so an idle log comes to rest.
+ * worker that joins, leads to a state hash, so an idle log comes to rest.
  *
  * It also passes the lead on in such a way that no other version of Node.js has to compute this worker's answers unchecked.
  */
@@ -17,12 +17,12 @@ import type { RunningWorker } from '../running-worker.ts';
 import { NODE_MAJOR, nodeMajorOf } from './node-version.ts';
 import type { ReplayGuard } from './replay-guard.ts';
 
-const CHECKPOINT_MILLIS = 1000;
+const STATE_HASH_MILLIS = 1000;
 /** Time for the other workers to find a new leader. */
 const FOLLOWERS_MILLIS = 500;
 /** For so long, the lead is offered again to a worker that may still be reading the log. */
 const OFFER_MILLIS = 5000;
-/** Writes wait at most so long for the checkpoint before a transfer. */
+/** Writes wait at most so long for the state hash before a transfer. */
 const TRANSFER_MILLIS = 1000;
 /** The same for the snapshot before a stop. */
 const STOP_MILLIS = 8000;
@@ -36,29 +36,29 @@ const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
     void work.then(cancel, cancel).then(resolve);
   });
 
-interface CheckpointerOptions {
+interface StateHashWriterOptions {
   /** True while the log is to stay as it is. */
   isHeld(): boolean;
   /** Null if this worker takes no snapshots by itself. */
   takeSnapshot(): Promise<Snapshot> | null;
 }
 
-export class Checkpointer implements DriverObserver {
+export class StateHashWriter implements DriverObserver {
   readonly #worker: RunningWorker;
   readonly #guard: ReplayGuard;
-  readonly #options: CheckpointerOptions;
-  /** Set from when a checkpoint is due until it is logged. */
+  readonly #options: StateHashWriterOptions;
+  /** Set from when a state hash is due until it is logged. */
   #cancelTimer: (() => void) | null = null;
   #turn: Promise<unknown> = Promise.resolve();
   #waiting: (() => void)[] = [];
   #holds = 0;
-  /** Whether a worker has linked to this one since this one, as leader, last looked whether that calls for a checkpoint. */
+  /** Whether a worker has linked to this one since this one, as leader, last looked whether that calls for a state hash. */
   #hasNewcomer = false;
-  /** Whether a checkpoint is due for such a worker, although the state has not changed. */
-  #owesCheckpoint = false;
+  /** Whether a state hash is due for such a worker, although the state has not changed. */
+  #owesStateHash = false;
   #lastSnapshot: Promise<Snapshot> | null = null;
 
-  constructor(worker: RunningWorker, guard: ReplayGuard, options: CheckpointerOptions) {
+  constructor(worker: RunningWorker, guard: ReplayGuard, options: StateHashWriterOptions) {
     this.#worker = worker;
     this.#guard = guard;
     this.#options = options;
@@ -72,13 +72,13 @@ export class Checkpointer implements DriverObserver {
 
   applied(): void {
     if (this.#cancelTimer !== null || !this.#isInCharge || !(this.#isDue || this.#hasNewcomer)) return;
-    this.#cancelTimer = systemClock.setTimer(this.#guard.followsOtherVersion ? 0 : CHECKPOINT_MILLIS, async () => {
+    this.#cancelTimer = systemClock.setTimer(this.#guard.followsOtherVersion ? 0 : STATE_HASH_MILLIS, async () => {
       await this.#worker.alarms
-        .attempt(FAILING_JOB, 'it cannot log a checkpoint', async () => {
+        .attempt(FAILING_JOB, 'it cannot log a state hash', async () => {
           await this.#considerNewcomers();
-          await this.#checkpoint();
+          await this.#logStateHash();
         })
-        .catch(() => pause(CHECKPOINT_MILLIS));
+        .catch(() => pause(STATE_HASH_MILLIS));
       this.#cancelTimer = null;
       this.applied();
     });
@@ -96,18 +96,18 @@ export class Checkpointer implements DriverObserver {
     this.#wake();
   }
 
-  /** Logs the checkpoint that is due, unless that takes too long. Never rejects. */
-  checkpointNow(): Promise<void> {
-    return atMost(TRANSFER_MILLIS, this.#checkpoint());
+  /** Logs the state hash that is due, unless that takes too long. Never rejects. */
+  logStateHashNow(): Promise<void> {
+    return atMost(TRANSFER_MILLIS, this.#logStateHash());
   }
 
   /** Waits a while for this leader to make its state that of the cluster, or to pass the lead on. Never rejects. */
   awaitTakeOver(): Promise<void> {
-    return atMost(2 * OFFER_MILLIS, this.#checkpoint());
+    return atMost(2 * OFFER_MILLIS, this.#logStateHash());
   }
 
   /**
-   * Like `WorkerDriver.transferLeadership`, after a checkpoint of all that this worker has answered. It refuses a worker of another
+   * Like `WorkerDriver.transferLeadership`, after a state hash of all that this worker has answered. It refuses a worker of another
    * version: that one needs a snapshot, and only a stop is worth holding writes for so long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
@@ -138,7 +138,7 @@ export class Checkpointer implements DriverObserver {
 
   get #isDue(): boolean {
     return (
-      this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion || this.#owesCheckpoint
+      this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion || this.#owesStateHash
     );
   }
 
@@ -147,7 +147,7 @@ export class Checkpointer implements DriverObserver {
   }
 
   /**
-   * A worker that starts from a snapshot behind the last mark meets no checkpoint in an idle log, so it gets one of its own. Without a
+   * A worker that starts from a snapshot behind the last mark meets no state hash in an idle log, so it gets one of its own. Without a
    * `digest` that would tell nothing, since the checksum of results comes from the snapshot.
    */
   async #considerNewcomers(): Promise<void> {
@@ -156,15 +156,15 @@ export class Checkpointer implements DriverObserver {
     this.#hasNewcomer = false;
     if (this.#isDue) return;
     try {
-      const { digest } = await driver.live.whilePaused(() => host.asThread().checkpoint());
-      this.#owesCheckpoint = digest !== null && (await this.#newestSnapshot()) >= (this.#guard.marked?.index ?? 1);
+      const { digest } = await driver.live.whilePaused(() => host.asThread().stateHash());
+      this.#owesStateHash = digest !== null && (await this.#newestSnapshot()) >= (this.#guard.marked?.index ?? 1);
     } catch {
-      this.#owesCheckpoint = true; // the scribes do not tell, and a needless checkpoint does no harm
+      this.#owesStateHash = true; // the scribes do not tell, and a needless state hash does no harm
     }
   }
 
   #transferToAlike(to: Incarnation | null): Promise<boolean> {
-    return this.#transferAfter(TRANSFER_MILLIS, () => this.#checkpoint(), to);
+    return this.#transferAfter(TRANSFER_MILLIS, () => this.#logStateHash(), to);
   }
 
   async #transferAfter(millis: number, work: () => Promise<void>, to: Incarnation | null): Promise<boolean> {
@@ -183,7 +183,7 @@ export class Checkpointer implements DriverObserver {
 
   async #leaveSnapshot(): Promise<void> {
     const { followers, host } = this.#worker;
-    await this.#checkpoint();
+    await this.#logStateHash();
     if (!this.#isInCharge || this.#guard.changedAt === 0 || !host.canSnapshot) return;
     if (followers().length === 0 && (await this.#newestSnapshot()) >= this.#guard.changedAt) return;
     this.#lastSnapshot = this.#options.takeSnapshot();
@@ -198,14 +198,14 @@ export class Checkpointer implements DriverObserver {
   }
 
   /** One at a time, since workers remember only their last mark. */
-  #checkpoint(): Promise<void> {
+  #logStateHash(): Promise<void> {
     const turn = this.#turn.then(async () => {
       const guard = this.#guard;
       if (!this.#isInCharge || !this.#isDue) return;
       if (guard.followsOtherVersion && !(await this.#takeOver())) return;
-      this.#owesCheckpoint = false;
+      this.#owesStateHash = false;
       if (!(await this.#log({ kind: 'mark', nodeMajor: NODE_MAJOR })) || guard.marked === null) return;
-      await this.#log({ kind: 'checkpoint', ...guard.marked });
+      await this.#log({ kind: 'stateHash', ...guard.marked });
     });
     this.#turn = turn.catch(() => {});
     return turn;
@@ -230,7 +230,7 @@ export class Checkpointer implements DriverObserver {
     if (index > 0 && stillLeads()) await this.#log({ kind: 'snapshot', index });
     if (!stillLeads()) return false;
     if (unverified === null) return true;
-    const what = `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} has answered and no checkpoint covers`;
+    const what = `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} has answered and no state hash covers`;
     alarms.raise(UNVERIFIED_REPLAY, what, { forMillis: NOTABLE_MILLIS });
     return true;
   }

@@ -4,9 +4,9 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { Index, MachineCode, Swap } from '../../../core/types.ts';
-import { MAX_PREVIEW_BYTES, type SwapPreview } from '../../../wire/client-protocol.ts';
-import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import type { Index, MachineCode, CodeUpgrade } from '../../../core/types.ts';
+import { MAX_DRY_RUN_ANSWER_BYTES, type DryRunResult } from '../../../wire/client-protocol.ts';
+import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import { type MachineRuntime, runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
@@ -73,19 +73,19 @@ export async function tryCode(
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
 
-/** The trial as a dry run: it resolves with its verdict, and with what the copy answers to `query` with either code. */
-export async function previewCode(
+/** Like `tryCode`, but resolves with the verdict, and with what the copy answers to `query` with either code. */
+export async function dryRunWithQuery(
   worker: RunningWorker,
   snapshots: Snapshots,
   to: MachineCode,
   services: readonly string[],
   query: Uint8Array,
-): Promise<SwapPreview> {
+): Promise<DryRunResult> {
   const answers: Record<'before' | 'after', Uint8Array | null> = { before: null, after: null };
   try {
     await tryCode(worker, snapshots, to, services, async (host, when) => {
       const [answer] = await host.read([query]);
-      if (answer instanceof Uint8Array && answer.length <= MAX_PREVIEW_BYTES) answers[when] = answer;
+      if (answer instanceof Uint8Array && answer.length <= MAX_DRY_RUN_ANSWER_BYTES) answers[when] = answer;
     });
     return { ...answers, refusal: null };
   } catch (error) {
@@ -134,18 +134,18 @@ export function tryOnLastState(
   });
 }
 
-/** Brings the copy to all that is acknowledged, and resolves with the checkpoint of the state that serves. */
-async function followLive(worker: RunningWorker, copy: Shadow): Promise<Checkpoint> {
+/** Brings the copy to all that is acknowledged, and resolves with the state hash of the state that serves. */
+async function followLive(worker: RunningWorker, copy: Shadow): Promise<StateHash> {
   const unsure = await catchUp(worker);
   if (unsure !== null) throw unsure;
-  const live = await worker.driver.live.whilePaused(() => worker.host.asThread().checkpoint());
+  const live = await worker.driver.live.whilePaused(() => worker.host.asThread().stateHash());
   await copy.catchUp(live.index);
   return live;
 }
 
 /** The query by which this code tells whether it fits a state, if it has one. */
-export async function trialQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
-  return (await runtimeOf(await library.programOf(code)))?.trialQuery;
+export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
+  return (await runtimeOf(await library.programOf(code)))?.dryRunQuery;
 }
 
 function checkRequires({ host }: Shadow, services: readonly string[]): void {
@@ -155,7 +155,7 @@ function checkRequires({ host }: Shadow, services: readonly string[]): void {
 }
 
 async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
-  const query = await trialQueryOf(host, to);
+  const query = await dryRunQueryOf(host, to);
   if (query !== undefined) await answerOf(host, query);
 }
 
@@ -166,13 +166,13 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
 export async function withReplay(
   worker: RunningWorker,
   snapshots: Snapshots,
-  { from, to }: Swap,
+  { from, to }: CodeUpgrade,
   services: readonly string[],
   use: (compare: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
   const compare = async (copy: Shadow): Promise<Index> => {
     const live = await followLive(worker, copy);
-    const difference = differenceOf(live, await copy.host.checkpoint());
+    const difference = differenceOf(live, await copy.host.stateHash());
     if (difference !== null) throw failed(`it ${difference}`);
     return live.index;
   };
@@ -200,12 +200,12 @@ async function restoreOwnSnapshot(
   maxBlocks: number,
 ): Promise<boolean> {
   const { host } = copy;
-  const taken = await host.checkpoint();
+  const taken = await host.stateHash();
   const answers = await unlessItDies(answersOf(host, queries));
   if (answers === null) return false;
   await countBlocks(copy.blocks(), maxBlocks);
   await host.replace(to, host.appliedIndex);
-  const difference = differenceOf(taken, await host.checkpoint()) ?? (await findOtherAnswer(host, answers));
+  const difference = differenceOf(taken, await host.stateHash()) ?? (await findOtherAnswer(host, answers));
   if (difference !== null) throw failed(`restored from its own snapshot, it ${difference}`);
   return true;
 }
@@ -221,14 +221,14 @@ const blameOldCode =
   ({ file }: MachineCode) =>
   (cause: unknown): never => {
     if (!(isScriptoriumError(cause) && ['SNAPSHOT_REFUSED', 'STATE_MACHINE_FAILED'].includes(cause.code))) throw cause;
-    const remedy = `if ${file} answers alike and has a sound \`snapshot\`, deploy it with \`scriptorium swap --replay\``;
+    const remedy = `if ${file} answers alike and has a sound \`snapshot\`, deploy it with \`scriptorium upgrade-code --replay\``;
     const message = `the running code cannot pass on its state (${cause.message}); ${remedy}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'not-executed', cause });
   };
 
 function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
   // Code that throws as it takes over ends only the thread of the copy, which should alarm nobody.
-  const why = cause.message.replace(/^the state machine thread died in swap: (?=the new code)/, '');
+  const why = cause.message.replace(/^the state machine thread died in codeUpgrade: (?=the new code)/, '');
   const message = `${file} has failed on a copy of the state: ${why}; nothing has changed`;
   return new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed', cause });
 }

@@ -1,9 +1,9 @@
-/** `swap`: replaces the state machine of a running cluster. */
+/** `upgrade-code`: replaces the state machine of a running cluster. */
 import { existsSync } from 'node:fs';
 import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import { findLeader } from '../../../ops/operator/control/members.ts';
-import { swapMachine } from '../../../ops/operator/control/swap.ts';
+import { upgradeMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
@@ -29,8 +29,8 @@ const options = {
   json,
 };
 
-export const swap = defineCommand({
-  name: 'swap',
+export const upgradeCode = defineCommand({
+  name: 'upgrade-code',
   examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
   async run({ machine, machineSettings, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
@@ -49,7 +49,7 @@ export const swap = defineCommand({
       );
     const settings = given ?? status.machineSettings;
     if (isDry) return await dryRun(contacts, machine, path, asJson, settings);
-    const { id, machine: name } = await swapMachine(contacts, machine, replay, settings);
+    const { id, machine: name } = await upgradeMachine(contacts, machine, replay, settings);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
     else print(`${name} runs the code of ${machine} now; a snapshot of its state at entry ${id.index} is stored`);
     return EXIT.done;

@@ -2,7 +2,7 @@
 import type { Index, StateDigest } from '../../core/types.ts';
 
 /** Equal in all copies of a state machine that have applied the log up to `index`. */
-export interface Checkpoint {
+export interface StateHash {
   readonly index: Index;
   /** CRC32 of the results of all commands since the log began, without the wording of errors. */
   readonly results: number;
@@ -10,15 +10,15 @@ export interface Checkpoint {
   readonly digest: string | null;
 }
 
-/** Says how two checkpoints of one index differ; null if they do not. Quotes no digest, which may hold users' data. */
-export function differenceOf(expected: Checkpoint, found: Checkpoint): string | null {
+/** Says how two state hashes of one index differ; null if they do not. Quotes no digest, which may hold users' data. */
+export function differenceOf(expected: StateHash, found: StateHash): string | null {
   if (expected.digest !== found.digest) return `has another \`digest\` after entry ${expected.index}`;
   return expected.results === found.results
     ? null
     : `gives other results to the commands up to entry ${expected.index}`;
 }
 
-export const asStateDigest = ({ index, results, digest }: Checkpoint): StateDigest => ({
+export const asStateDigest = ({ index, results, digest }: StateHash): StateDigest => ({
   index,
   digest: results.toString(16).padStart(8, '0') + (digest === null ? '' : ` ${digest}`),
 });

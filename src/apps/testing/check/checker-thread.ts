@@ -5,7 +5,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { startThread } from './start-thread.ts';
-import type { Description, Setup, Trial, Verdict } from './steps.ts';
+import type { Description, Setup, TestCase, Verdict } from './steps.ts';
 
 /** `user` begins the message of BAD_OPTION if fast-check is not installed. */
 export const loadSequences = (user = 'checkMachine') =>
@@ -19,10 +19,10 @@ export const loadSequences = (user = 'checkMachine') =>
 const TIMEOUT_MILLIS = 60_000;
 
 /**
- * Runs one trial at a time in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
+ * Runs one testCase at a time in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
  * or blocks the thread.
  */
-export class Trials<Task = Trial, Result = Verdict> {
+export class CheckerThread<Task = TestCase, Result = Verdict> {
   readonly #thread: Worker;
   readonly #ended = new AbortController();
   readonly description: Promise<Description>;
@@ -37,9 +37,9 @@ export class Trials<Task = Trial, Result = Verdict> {
     this.#last = this.description.catch(() => {});
   }
 
-  run(trial: Task): Promise<Result> {
+  run(testCase: Task): Promise<Result> {
     const result = this.#last.then(() => {
-      this.#thread.postMessage(trial);
+      this.#thread.postMessage(testCase);
       return this.#answer<Result>();
     });
     this.#last = result.catch(() => {});

@@ -39,8 +39,8 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     await copyFile(join(modules, `${name}.js`), join(directory, `${name}.js`));
   const machine = join(directory, 'tally-1.js');
   await withCluster({ workers: 2, machine }, async (cluster) => {
-    const swapTo = (name: string): string[] => [
-      'swap',
+    const upgradeTo = (name: string): string[] => [
+      'upgrade-code',
       '--cluster',
       cluster.clusterFile,
       '--machine',
@@ -69,10 +69,10 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
       ['tally-mute.js', /I keep it/],
       ['tally-dying.js', /died at index/],
     ] as const)
-      await assertRefused(swapTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
+      await assertRefused(upgradeTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
     longestMillis = 0;
-    const swapped = await throttle.fullDuring(scriptorium(...swapTo('tally-2.js')));
-    assert.equal(swapped.code, 0, swapped.stdout + swapped.stderr);
+    const upgraded = await throttle.fullDuring(scriptorium(...upgradeTo('tally-2.js')));
+    assert.equal(upgraded.code, 0, upgraded.stdout + upgraded.stderr);
     const before = answers.length;
     await until('answers of the new code', () => (answers.length > before + CALLERS ? true : undefined));
     stopped = true;
@@ -102,7 +102,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
   });
 });
 
-test('M06 M07: if all workers fail to hand over the state, the swap can be skipped, and the old code goes on', () =>
+test('M06 M07: if all workers fail to hand over the state, the code upgrade can be skipped, and the old code goes on', () =>
   withCluster({ workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const count = async (): Promise<string> =>
@@ -111,7 +111,7 @@ test('M06 M07: if all workers fail to hand over the state, the swap can be skipp
     const { clusterId } = await readClusterFile(cluster.clusterFile);
     const leader = await connectTo((await cluster.leader()).address, { clusterId });
     const code = (await CodeLibrary.open({ module: pathToFileURL(join(modules, 'tally-refusing.js')) })).own;
-    const order = leader.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code })); // no trial before
+    const order = leader.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step: 'order', code })); // no dry run before
     order.catch(() => {}); // the leader may close the link before it answers
     await operate(cluster, 'skip', '--index', String(await whereAllStopped(cluster)));
     assert.equal(await count(), '1 2');
@@ -197,7 +197,7 @@ test('under load, a migration that throws leaves the old version serving, a soun
   assert.deepEqual(((await response.json()) as unknown[]).slice(0, 10), events.slice(0, 10));
 });
 
-test('a migration that throws only on what was written after its trial is refused too', async (context) => {
+test('a migration that throws only on what was written after its dry run is refused too', async (context) => {
   const cluster = await startCluster(context);
   const old = release();
   const worker = await cluster.start(0, old);
@@ -208,11 +208,11 @@ test('a migration that throws only on what was written after its trial is refuse
   const code = { file: 'till.mjs', hash: (await bundleModule(old)).hash };
   const link = await connectTo(worker.address, cluster.contacts);
   context.after(() => link.close());
-  const swap = (step: 'try' | 'order') =>
-    link.request((request) => encodeRequest({ kind: 'swap', request, step, code }));
-  assert.notEqual((await swap('try')).kind, 'failure');
+  const upgradeCode = (step: 'try' | 'order') =>
+    link.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step, code }));
+  assert.notEqual((await upgradeCode('try')).kind, 'failure');
   await sell(client);
-  const reply = await swap('order');
+  const reply = await upgradeCode('order');
   assert.deepEqual(reply, { ...reply, kind: 'failure', code: 'CHANGE_REFUSED', outcome: 'not-executed' });
   assert.equal(await sell(client), 3);
 });

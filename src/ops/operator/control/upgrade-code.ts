@@ -6,7 +6,7 @@ import { connectTo } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { OfferedCode } from '../../../node/machine/code.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
-import { encodeRequest, type SwapPreview, type SwapStep } from '../../../wire/client-protocol.ts';
+import { encodeRequest, type DryRunResult, type CodeUpgradeStep } from '../../../wire/client-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { takeSnapshot } from './snapshots.ts';
@@ -22,42 +22,42 @@ const POLL_MILLIS = 200;
  * server's refusal, with CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the
  * outcome is `unknown`, the `code` in the status of the workers tells it.
  */
-export async function swapMachine(
+export async function upgradeMachine(
   contacts: Contacts,
   path: string,
   replays = false,
   settings?: object,
 ): Promise<Snapshot> {
   const { offered } = await CodeLibrary.open({ module: pathToFileURL(path), settings });
-  return await swapCode(contacts, offered, replays);
+  return await upgradeCode(contacts, offered, replays);
 }
 
 /** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
-export async function previewSwap(
+export async function dryRunMachine(
   contacts: Contacts,
   path: string,
   query: Uint8Array,
   settings?: object,
-): Promise<SwapPreview> {
+): Promise<DryRunResult> {
   const { offered } = await CodeLibrary.open({ module: pathToFileURL(path), settings });
-  return await previewAt((await findLeader(contacts)).address, contacts, offered, query);
+  return await dryRunAt((await findLeader(contacts)).address, contacts, offered, query);
 }
 
-export async function previewAt(
+export async function dryRunAt(
   address: string,
   access: Access,
   code: OfferedCode,
   query: Uint8Array,
-): Promise<SwapPreview> {
-  const preview = await ask(address, access, code, 'try', query);
-  if (preview !== undefined) return preview;
+): Promise<DryRunResult> {
+  const dryRunResult = await ask(address, access, code, 'try', query);
+  if (dryRunResult !== undefined) return dryRunResult;
   throw new ScriptoriumError('BAD_FRAME', 'the worker has answered a dry run with something else', {
     outcome: 'not-executed',
   });
 }
 
 /** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
-export async function swapCode(contacts: Contacts, code: OfferedCode, replays = false): Promise<Snapshot> {
+export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   if (replays) await replay(leader.address, contacts, code);
   else {
@@ -69,17 +69,17 @@ export async function swapCode(contacts: Contacts, code: OfferedCode, replays = 
 }
 
 /**
- * Like `swapCode`, for code that the usual trial would refuse: it is ordered if it answers the query `condition` on the last state
+ * Like `upgradeCode`, for code that the usual dry run would refuse: it is ordered if it answers the query `condition` on the last state
  * without throwing. Each other worker must first load it, since one that cannot would stop at the order.
  */
-export async function swapCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
+export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
-  for (const { address } of leader.status.workers) await previewAt(address, contacts, code, condition);
+  for (const { address } of leader.status.workers) await dryRunAt(address, contacts, code, condition);
   await ask(leader.address, contacts, code, 'order', condition);
   return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
 }
 
-/** The order restarts all workers, so the leader cannot answer. They need about as long as its trial did. */
+/** The order restarts all workers, so the leader cannot answer. They need about as long as its dry run did. */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();
   await ask(address, contacts, code, 'replay').catch(async (error: unknown) => {
@@ -112,9 +112,9 @@ async function ask(
   address: string,
   access: Access,
   code: OfferedCode,
-  step: SwapStep,
+  step: CodeUpgradeStep,
   query?: Uint8Array,
-): Promise<SwapPreview | undefined> {
+): Promise<DryRunResult | undefined> {
   const optional =
     code.settings === undefined
       ? query && { query }
@@ -122,16 +122,16 @@ async function ask(
   const worker = await connectTo(address, access);
   try {
     const answer = await worker
-      .request((request) => encodeRequest({ kind: 'swap', request, step, code, ...optional }))
+      .request((request) => encodeRequest({ kind: 'codeUpgrade', request, step, code, ...optional }))
       .catch((cause: unknown) => {
         if (step !== 'try' || !isScriptoriumError(cause) || cause.code !== 'CONNECTION_LOST') throw cause;
         const message = `the worker at ${address} was lost while it tried ${code.file}; nothing has changed, so try again`;
         throw new ScriptoriumError(cause.code, message, { outcome: 'not-executed', cause });
       });
-    if (answer.kind !== 'failure') return answer.kind === 'swapped' ? answer.preview : undefined;
+    if (answer.kind !== 'failure') return answer.kind === 'codeUpgraded' ? answer.dryRunResult : undefined;
     const { outcome, message } = answer;
     throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {
-      outcome: step === 'try' ? 'not-executed' : outcome, // a trial has no effect
+      outcome: step === 'try' ? 'not-executed' : outcome, // a dry run has no effect
     });
   } finally {
     worker.close();

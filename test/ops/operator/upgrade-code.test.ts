@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { dryRunAt } from '../../../src/ops/operator/control/upgrade-code.ts';
+import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
+
+test('a dry run whose answer is lost has changed nothing, and says so', async () => {
+  await using worker = await ScriptedWorker.welcoming();
+  const code = { file: 'next.js', hash: 'ab'.repeat(16) };
+  const dryRunResult = dryRunAt(worker.address, { clusterId: worker.clusterId }, code, Uint8Array.of(1));
+  await worker.request();
+  worker.dropLinks();
+  await assert.rejects(dryRunResult, { code: 'CONNECTION_LOST', outcome: 'not-executed', message: /nothing has changed/ });
+});
