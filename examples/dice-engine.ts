@@ -54,7 +54,7 @@ export class DiceServer implements EngineServer {
     }
   }
 
-  /** The state hash comes behind all that was appended, so its hash must cover the throws that are not committed yet. */
+  /** The state hash comes behind all that was appended, so it must cover the throws that are not committed yet. */
   async logStateHashes(): Promise<void> {
     const hash = hashOf([...this.throws, ...this.#uncommitted]);
     if (this.log?.appendStateHash(this.#term, hash) === false) this.log.requestStateHashes();

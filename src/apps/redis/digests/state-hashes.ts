@@ -1,5 +1,5 @@
 /**
- * How a Redis server hashes its state for the state hashes in the log. The worker decides when, and acts on a difference.
+ * How a Redis server computes the state hashes in the log. The worker decides when, and acts on a difference.
  *
  * Hashing all keys at once would block the server. So the leader walks them in short steps, and each step gives a check: the digests of
  * some slices of keys, which hold at one offset in the stream of effects. A check is logged as a state hash at that offset. The other

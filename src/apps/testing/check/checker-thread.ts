@@ -19,7 +19,7 @@ export const loadSequences = (user = 'checkMachine') =>
 const TIMEOUT_MILLIS = 60_000;
 
 /**
- * Runs one testCase at a time in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
+ * Runs one test case at a time in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
  * or blocks the thread.
  */
 export class CheckerThread<Task = TestCase, Result = Verdict> {

@@ -1,6 +1,6 @@
 /**
  * All workers must come to the same state from the same log, and a bug, a damaged memory or another version of Node.js can break
- * that. So the leader logs state hashes, which are hashes of its state, and every worker that applies the log compares its own state
+ * that. So the leader logs state hashes, and every worker that applies the log compares its own state
  * with them. This is the only check for diverging state, for every kind of state machine and for engines.
  *
  * `StateHashWriter` and `EngineStateHashes` write the state hashes. This file acts on them: it stops the worker before a state hash that
