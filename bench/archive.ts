@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { archiveFigures } from '../src/ops/archive/service/status.ts';
+import { archiveStats } from '../src/ops/archive/service/status.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { until } from '../src/tools/cluster/until.ts';
 import { measureWrites, type Subject, type Writes, withSubjects } from './measure-writes.ts';
@@ -27,7 +27,7 @@ interface Round extends Writes {
 async function measure({ cluster, client }: Subject): Promise<Round> {
   const writes = await measureWrites({ cluster, client }, ROUND_SECONDS);
   const lagOf = async (): Promise<number> => {
-    const archive = archiveFigures(await client.status());
+    const archive = archiveStats(await client.status());
     assert.equal(archive === undefined ? null : archive.progress?.lastError, null);
     return archive?.progress?.lagMillis ?? 0;
   };
@@ -38,8 +38,8 @@ async function measure({ cluster, client }: Subject): Promise<Round> {
 }
 
 /** Snapshots slow some rounds and not others, and they are part of the cost. A median would count all of them or none. */
-const meanOf = (all: readonly Round[], figure: keyof Round): number =>
-  all.reduce((sum, round) => sum + round[figure], 0) / all.length;
+const meanOf = (all: readonly Round[], field: keyof Round): number =>
+  all.reduce((sum, round) => sum + round[field], 0) / all.length;
 
 function describe(name: string, all: readonly Round[]): string {
   const each = all.map(({ throughput }) => throughput).join(', ');

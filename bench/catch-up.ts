@@ -67,7 +67,7 @@ async function measure(cluster: Cluster): Promise<void> {
     const [p99, [bytes]] = await Promise.all([appendAtFixedRate(logs), once(thread, 'message')]);
     return { p99, speed: (1000 * bytes) / MEBIBYTE / (APPENDS * APART_MILLIS) };
   }).finally(() => thread.terminate());
-  const of = (position: number, figure: 'p99' | 'speed'): number[] => results.at(position)!.map((it) => it[figure]);
+  const of = (position: number, field: 'p99' | 'speed'): number[] => results.at(position)!.map((it) => it[field]);
   for (const [position, reader] of READERS.entries()) {
     const p99 = of(position, 'p99');
     const speed = of(position, 'speed');

@@ -85,7 +85,7 @@ try {
     const flushes = await flushesOfSmallAppend(growing);
     await growing.close();
     remove(directory);
-    const of = (figure: (run: (typeof runs)[number]) => number): number => median(runs.map(figure))!;
+    const of = (metric: (run: (typeof runs)[number]) => number): number => median(runs.map(metric))!;
     const bandwidth = of(({ fio, log }) => log.bytesPerSecond / fio.bytesPerSecond);
     const written = of(({ log }) => log.written);
     const fioSpeed = `${Math.round(of(({ fio }) => fio.bytesPerSecond) / MIB)} MiB/s`;

@@ -79,10 +79,10 @@ function appending(client: Client): Call {
   return () => log.append(RECORD);
 }
 
-const figure = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 2 }).format;
-const perSecond = (calls: number): string => `${figure(calls)}/s`;
-const mebibytes = (calls: number): string => `${figure((calls * RECORD.length) / 2 ** 20)} MiB/s`;
-const millis = (micros: number): string => `${figure(micros / 1000)} ms`;
+const format = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 2 }).format;
+const perSecond = (calls: number): string => `${format(calls)}/s`;
+const mebibytes = (calls: number): string => `${format((calls * RECORD.length) / 2 ** 20)} MiB/s`;
+const millis = (micros: number): string => `${format(micros / 1000)} ms`;
 const typed = (name: string): string => fileURLToPath(new URL(`./typed/${name}.js`, import.meta.url));
 
 function row(name: string, copies: string, [one, many]: readonly Recorded[], rate = perSecond): string[] {
@@ -95,7 +95,7 @@ const { steps, others } = measureStores();
 const ours = steps.map(({ result }) => result);
 const theirs = (store: RegExp) => others.filter(({ load }) => store.test(load.mode)).map(({ result }) => result);
 const table = [
-  ['', 'Copies fsynced', '1 in flight, p50', `${figure(MANY)} in flight`, 'their p99'],
+  ['', 'Copies fsynced', '1 in flight, p50', `${format(MANY)} in flight`, 'their p99'],
   Array(5).fill('---'),
   row('**Key-value store**, 256 bytes', '2 of 3', ours),
   row('etcd, 256 bytes', '2 of 3', theirs(/etcd/i)),

@@ -26,5 +26,5 @@ export async function inTurn<Subject, Result>(
 }
 
 /** The median of the rounds, each compared with its neighbour in time. */
-export const medianRatio = (figures: readonly number[], base: readonly number[]): number =>
-  median(figures.map((figure, round) => figure / base[round]!))!;
+export const medianRatio = (values: readonly number[], base: readonly number[]): number =>
+  median(values.map((value, round) => value / base[round]!))!;

@@ -4,10 +4,10 @@
  */
 
 export type { GroupStatus } from './apps/logs/format/groups.ts';
-export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/status.ts';
+export type { GroupStats, LogStats, LogsStatus } from './apps/logs/server/status.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
 export type { RollbackCall, RollbackFate, RollbackGroup, RollbackReport } from './apps/typed/format/rollback.ts';
-export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
+export type { TimerStats, TimersStatus } from './apps/typed/timers/status.ts';
 export type { Clock } from './base/clock.ts';
 export * from './base/errors.ts';
 export type { Logger } from './base/log.ts';
@@ -87,7 +87,7 @@ export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
-export type { ArchiveProgress, ArchiveStatus, ScrubFigures } from './ops/archive/service/status.ts';
+export type { ArchiveProgress, ArchiveStatus, ScrubStats } from './ops/archive/service/status.ts';
 export {
   type CommittedCommand,
   type CommittedOptions,

@@ -15,7 +15,7 @@ export type { Alarm, AlarmKind, AlarmOptions, Alarms, Severity } from './base/al
 export { FAILING_JOB } from './base/alarms/kinds.ts';
 export {
   counter,
-  figuresOf,
+  statsOf,
   gauge,
   type Health,
   type MetricSample,

@@ -24,7 +24,7 @@ export function reminderService(url: string): ServiceFactory {
       },
       // It slows writers down, but a burst may pass before the next report.
       admit: () => (state.count < MAX_PENDING ? null : 'too many reminders are pending'),
-      status: () => ({ figures: { pending: state.count } }),
+      status: () => ({ stats: { pending: state.count } }),
       metrics: () => [gauge('reminders_pending', 'Reminders that are not sent yet.', state.count)],
     };
   };

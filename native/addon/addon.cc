@@ -63,12 +63,12 @@ Napi::Value Allocate(const Napi::CallbackInfo& info) {
       [](Napi::Env env) -> Napi::Value { return env.Undefined(); });
 }
 
-Result<Id128> ToIdOrChance(const Napi::Value& value, const char* name) {
+Result<Id128> ToIdOrRandom(const Napi::Value& value, const char* name) {
   if (!value.IsUndefined()) return ToId(value, name);
   Id128 id;
   for (size_t at = 0; at < id.size(); at += sizeof(uint64_t)) {
-    const uint64_t chance = PosixFileSystem().RandomNumber();
-    std::memcpy(id.data() + at, &chance, sizeof chance);
+    const uint64_t random = PosixFileSystem().RandomNumber();
+    std::memcpy(id.data() + at, &random, sizeof random);
   }
   return id;
 }
@@ -77,10 +77,10 @@ Status ReadFormatOptions(const Napi::Object& given, FormatOptions* options) {
   Result<std::string> directory = ToDirectory(given.Get("directory"));
   if (!directory.ok()) return directory.status();
   options->directory = directory.value();
-  Result<Id128> cluster_id = ToIdOrChance(given.Get("clusterId"), "clusterId");
+  Result<Id128> cluster_id = ToIdOrRandom(given.Get("clusterId"), "clusterId");
   if (!cluster_id.ok()) return cluster_id.status();
   options->identity.cluster_id = cluster_id.value();
-  Result<Id128> storage_uuid = ToIdOrChance(given.Get("storageUuid"), "storageUuid");
+  Result<Id128> storage_uuid = ToIdOrRandom(given.Get("storageUuid"), "storageUuid");
   if (!storage_uuid.ok()) return storage_uuid.status();
   options->identity.storage_uuid = storage_uuid.value();
   Result<std::string> scribe_id = ToScribeId(given.Get("scribeId"));

@@ -36,7 +36,7 @@ class Recovery {
     if (Status status = FindStart(); !status.ok()) return status;
     if (Status status = Walk(); !status.ok()) return status;
     if (!options_.end_at) {
-      if (Status status = JudgeTail(); !status.ok() && !HasGrown()) return status;
+      if (Status status = CheckTail(); !status.ok() && !HasGrown()) return status;
       if (Status status = HearWitness(); !status.ok()) return status;
     }
     if (Status status = CheckComplete(); !status.ok()) return status;
@@ -57,12 +57,12 @@ class Recovery {
   Status EndSegment(size_t at, const SegmentWalk& walk);
   void MoveTo(size_t at, uint32_t offset);
   Status CheckComplete();
-  Status JudgeTail();
+  Status CheckTail();
   bool HasGrown();
   bool HasArrived(size_t at, uint32_t offset);
   Status HearWitness() const;
-  Status JudgeSegment(size_t at, uint32_t from, bool* untouched);
-  Status JudgePlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
+  Status CheckSegment(size_t at, uint32_t from, bool* untouched);
+  Status CheckPlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
   Status MakeDurable();
 
   SegmentScanner Scanner(size_t at, size_t window_bytes = SegmentScanner::kWindowBytes) {
@@ -314,14 +314,14 @@ Status Recovery::CheckComplete() {
 }
 
 // Decides whether data after the last valid block is only a torn write, and where the next block goes.
-Status Recovery::JudgeTail() {
+Status Recovery::CheckTail() {
   result_.resume = result_.report.end;
   Status uncertain;
   for (size_t at = current_; at < segments_.size(); ++at) {
     const SegmentHeader& header = segments_[at].header;
     bool untouched = true;
     const uint32_t end = result_.report.finished ? header.blocks_end() : offset_;
-    Status status = JudgeSegment(at, at == current_ ? end : header.blocks_begin(), &untouched);
+    Status status = CheckSegment(at, at == current_ ? end : header.blocks_begin(), &untouched);
     // Do not return UNCERTAIN_TAIL yet: a later segment may prove that the invalid block was durable.
     if (status.code() == Code::kUncertainTail) {
       if (uncertain.ok()) uncertain = status;
@@ -368,7 +368,7 @@ Status Recovery::HearWitness() const {
 }
 
 // Looks for data after the last valid block. Returns CORRUPT if this data proves that a durable block was lost.
-Status Recovery::JudgeSegment(size_t at, uint32_t from, bool* untouched) {
+Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
   Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, header);
@@ -393,11 +393,11 @@ Status Recovery::JudgeSegment(size_t at, uint32_t from, bool* untouched) {
   }
   *untouched = written_end == from;
   result_.report.torn_bytes += written_end - from;
-  return *untouched ? Status() : JudgePlace(scanner, prior.value(), from);
+  return *untouched ? Status() : CheckPlace(scanner, prior.value(), from);
 }
 
 // Returns OK if the invalid block was written only in part, and UNCERTAIN_TAIL if it may have been acknowledged.
-Status Recovery::JudgePlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset) {
+Status Recovery::CheckPlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset) {
   if (offset >= scanner.header().blocks_end()) return Status();
   Result<Found> found = scanner.BlockAt(offset);
   if (!found.ok()) return found.status();

@@ -21,7 +21,7 @@ struct Verdicts {
 
 // Opening refuses, or every batch is what was written or said to be damaged. Only where the last one never had a
 // witness may it be dropped, and then that is said.
-void Judge(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verdicts) {
+void Check(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verdicts) {
   Result<std::unique_ptr<Journal>> opened = Open(*healthy.disk);
   if (!opened.ok()) {
     const Code code = opened.status().code();
@@ -66,7 +66,7 @@ void TurnBits(const char* what, uint32_t batches, bool sealed) {
   ForEachSegment(healthy, [&](const std::string& path, const Bytes& whole) {
     for (size_t bit = 0; bit < whole.size() * 8; bit += Step(1499)) {
       healthy.disk->SetContent(path, Flipped(whole, bit));
-      Judge(healthy, batches, sealed, &verdicts);
+      Check(healthy, batches, sealed, &verdicts);
     }
   });
   Say(what, verdicts);
@@ -91,7 +91,7 @@ TEST("S15: a segment cut at any byte is refused") {
   ForEachSegment(healthy, [&](const std::string& path, const Bytes& whole) {
     for (size_t bytes = 0; bytes < whole.size(); bytes += Step(97)) {
       healthy.disk->SetContent(path, Bytes(whole.begin(), whole.begin() + static_cast<std::ptrdiff_t>(bytes)));
-      Judge(healthy, 4, true, &verdicts);
+      Check(healthy, 4, true, &verdicts);
     }
   });
   Say("cut", verdicts);

@@ -18,7 +18,7 @@ import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
-import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/finding.ts';
+import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';

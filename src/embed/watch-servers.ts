@@ -9,7 +9,7 @@ import { EMPTY_VIEW, type Member, type View } from './channel/view.ts';
 import type { Servers } from './servers.ts';
 
 /** For what nobody announces: a leader's long silence, an alarm that expires, the members without a worker. */
-const JUDGE_MILLIS = 1000;
+const CHECK_MILLIS = 1000;
 
 /** Calls `tell` with each new view, until the thread ends. */
 export function watchServers(servers: Servers, tell: (view: View) => void): void {
@@ -25,13 +25,13 @@ export function watchServers(servers: Servers, tell: (view: View) => void): void
     if (!isScheduled) systemClock.afterThis(compare);
     isScheduled = true;
   };
-  const judge = (): void => {
+  const check = (): void => {
     changed();
-    idleClock.setTimer(JUDGE_MILLIS, judge);
+    idleClock.setTimer(CHECK_MILLIS, check);
   };
   onChange(changed);
   servers.started.then(changed, changed);
-  judge();
+  check();
 }
 
 function viewOf(servers: Servers, before: View): View {

@@ -36,12 +36,12 @@ export function asksForWorker(first: Buffer): boolean | undefined {
 }
 
 /**
- * Reads until `judge` gives a verdict, which it must within a bounded number of bytes. Then pauses the socket and puts the bytes
+ * Reads until `classify` gives a verdict, which it must within a bounded number of bytes. Then pauses the socket and puts the bytes
  * back. A caller that takes more than 5 seconds in all is closed.
  */
 export function peek<Verdict>(
   socket: Socket,
-  judge: (first: Buffer) => Verdict | undefined,
+  classify: (first: Buffer) => Verdict | undefined,
   done: (verdict: Verdict, first: Buffer) => void,
 ): void {
   const leave = (): void => void socket.destroy();
@@ -49,7 +49,7 @@ export function peek<Verdict>(
   let first: Buffer = Buffer.alloc(0);
   const read = (more: Buffer): void => {
     first = Buffer.concat([first, more]);
-    const verdict = judge(first);
+    const verdict = classify(first);
     if (verdict === undefined) return;
     cancel();
     socket.off('data', read).off('end', leave).off('close', cancel).pause().unshift(first);

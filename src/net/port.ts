@@ -223,7 +223,7 @@ class SecurePort {
     socket.once('secureConnect', () => {
       clearTimeout(late);
       socket.off('error', failed);
-      this.#judge(socket, this.#options.connectedNatively!);
+      this.#checkPeer(socket, this.#options.connectedNatively!);
     });
   }
 
@@ -255,7 +255,7 @@ class SecurePort {
     });
     server.on('secureConnection', (socket) => {
       socket.allowHalfOpen = true; // as without TLS: a caller that has sent everything still gets its answers
-      this.#judge(socket, connected);
+      this.#checkPeer(socket, connected);
     });
     return server;
   }
@@ -266,7 +266,7 @@ class SecurePort {
   }
 
   /** Passes a connection on if its certificate is fit, whoever has made the handshake. */
-  #judge<Secure extends SecureSocket>(
+  #checkPeer<Secure extends SecureSocket>(
     socket: Secure,
     connected: (socket: Secure, name: CertifiedName | null) => void,
   ): void {

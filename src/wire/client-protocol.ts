@@ -139,7 +139,7 @@ const CALLS = {
   probeDisk: struct({}),
   /** To any server: bytes that only measure the link. The reply is `noted`. */
   padding: struct({ padding: bytes(u32, PADDING_BYTES) }),
-  /** To a worker: measure its links to the scribes. The reply is a `statusReply` with `LinkFigures` by address. */
+  /** To a worker: measure its links to the scribes. The reply is a `statusReply` with `LinkStats` by address. */
   measureLinks: struct({}),
   /** To any server. The reply is a `statusReply` with its `Usage`. */
   usage: struct({}),

@@ -19,10 +19,10 @@ test('demo kills the leader, finds everything again and cleans up', { timeout: 1
   );
   assert.equal(code, 0, stdout + stderr);
   assert.match(stderr, /kill -9 \d+ \(w\d, the leader\)/);
-  const figure = (name: string): number =>
+  const countOf = (name: string): number =>
     Number(new RegExp(`^${name} +([\\d,]+)$`, 'm').exec(stdout)?.[1]?.replaceAll(',', ''));
-  assert.ok(figure('acknowledged') > 0);
-  assert.equal(figure('found on the scribes'), figure('acknowledged'));
+  assert.ok(countOf('acknowledged') > 0);
+  assert.equal(countOf('found on the scribes'), countOf('acknowledged'));
   const [, killed, leads] = /leader (w\d) killed, (w\d) leads/.exec(stdout)!;
   assert.notEqual(leads, killed);
   assert.deepEqual(

@@ -159,7 +159,7 @@ describe('dev', { timeout: 120_000 }, () => {
     );
     for (const { admin } of ready.workers) assert.equal((await fetch(`http://${admin}/readyz`)).status, 200);
     const shown = (await (await fetch(`http://${ready.workers[0]!.admin}/cluster`)).json()) as OverviewText;
-    assert.equal(shown.figures[0]?.value, told.leader);
+    assert.equal(shown.tiles[0]?.value, told.leader);
     const top = await scriptorium('top', '--once', '--cluster', file);
     assert.match(top.stdout, new RegExp(`Leader +${told.leader} `));
   });

@@ -8,7 +8,7 @@ import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { KIND } from '../../src/apps/redis/replication/entries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { Archive } from '../../src/ops/archive/archive.ts';
-import { archiveFigures } from '../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../src/ops/archive/service/status.ts';
 import { openStore } from '../../src/ops/archive/store/open.ts';
 import { committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
@@ -30,7 +30,7 @@ test('the log decides where the archive is, and nothing is uploaded without its 
   await withCluster({ scribes: 1, workers: 1, workerFlags }, async (cluster) => {
     const where = ['--cluster', cluster.clusterFile];
     const status = async () => (await cluster.workerStatus('w1'))!;
-    await until('the archive is set', async () => archiveFigures(await status())?.progress?.index || undefined);
+    await until('the archive is set', async () => archiveStats(await status())?.progress?.index || undefined);
     assert.match(await succeed('status', ...where), /archive .*first; encrypted; through entry/);
     assert.match((await scriptorium('bench', ...where)).stderr, /has an archive.*nothing was written/);
 
@@ -81,7 +81,7 @@ test('a Redis engine is archived, by workers that started without an archive', N
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;
     await until('all is archived', async () => {
-      const { index, snapshotIndex } = archiveFigures(await cluster.workerStatus(leader.id))?.progress ?? {};
+      const { index, snapshotIndex } = archiveStats(await cluster.workerStatus(leader.id))?.progress ?? {};
       return ((index ?? 0) >= commitIndex && snapshotIndex) || undefined;
     });
     const { spans } = JSON.parse(await succeed('archive', 'verify', path, '--json'));

@@ -11,7 +11,7 @@ import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
-import { logsFigures } from '../../src/apps/logs/server/status.ts';
+import { logsStats } from '../../src/apps/logs/server/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
@@ -98,7 +98,7 @@ async function trim(logs: NamedLogs): Promise<void> {
   const left = LOGS * (RECORDS / 10) * SIZE;
   const bound = 2 * left + LOG_BOUND_BYTES;
   const packBytes = async (): Promise<number> =>
-    logsFigures(await cluster.workerStatus((await cluster.leader()).id))?.storage?.packBytes ?? Number.NaN;
+    logsStats(await cluster.workerStatus((await cluster.leader()).id))?.storage?.packBytes ?? Number.NaN;
   const isSettled = async (): Promise<boolean> => (await packBytes()) <= 2 * left && scribeBytes() <= bound;
   let hasSettled = false;
   while (!hasSettled && secondsSince(start) < SETTLE_SECONDS) hasSettled = await pause(1000).then(isSettled);

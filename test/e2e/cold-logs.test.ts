@@ -5,12 +5,12 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
-import { logsFigures } from '../../src/apps/logs/server/status.ts';
+import { logsStats } from '../../src/apps/logs/server/status.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { askStatus, isScribe } from '../../src/net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
-import { archiveFigures } from '../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../src/ops/archive/service/status.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
@@ -122,15 +122,15 @@ async function readAll(cluster: LocalCluster, worker: number, records: number, w
 const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<WorkerStatus> =>
   until('the archive to have all', async () => {
     const status = await askStatus(workers[0]!.address, { clusterId });
-    const isLevel = !isScribe(status) && archiveFigures(status)?.progress?.lagMillis === 0;
-    return isLevel && (logsFigures(status)?.bytes ?? 0) >= bytes ? status : undefined;
+    const isLevel = !isScribe(status) && archiveStats(status)?.progress?.lagMillis === 0;
+    return isLevel && (logsStats(status)?.bytes ?? 0) >= bytes ? status : undefined;
   });
 
 async function fill(site: Site, archive: string): Promise<void> {
   assert.equal((await site.init()).code, 0);
   const cluster = await site.start('--archive', archive, '--archive-tiering', 'on');
   const seconds = await write(cluster, 1, RECORDS);
-  const { packBytes = 0, coldBytes = 0 } = logsFigures(await settled(cluster, TOTAL))?.storage ?? {};
+  const { packBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};
   const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
   assert.ok(coldBytes > (FILLINGS - 1) * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
   console.log(`written at ${mib(TOTAL / seconds)}/s`);

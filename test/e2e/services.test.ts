@@ -14,7 +14,7 @@ import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-servi
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
-import { figuresOf, type ServiceFactory } from '../../src/service.ts';
+import { statsOf, type ServiceFactory } from '../../src/service.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies } from '../cli/document-programs.ts';
 import { firstLine } from '../cli/program.ts';
@@ -186,7 +186,7 @@ describe('the packed package', () => {
       'two to be sent',
       async () => JSON.parse(text(await client.read(NOTHING, LONG))).length === 1 || undefined,
     );
-    assert.deepEqual([[...received], figuresOf(await client.status(), 'reminders')], [['now', 'soon'], { pending: 1 }]);
+    assert.deepEqual([[...received], statsOf(await client.status(), 'reminders')], [['now', 'soon'], { pending: 1 }]);
   });
 
   test('runs a plain counter without the files of the applications and the archive', async (context) => {

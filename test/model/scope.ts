@@ -40,7 +40,7 @@ class Explain {
   /** `path`: states as the search keeps them, where names may have been exchanged between one and the next. */
   lines(start: readonly number[], path: readonly (readonly number[])[]): string[] {
     const lines = [MODEL_LEGEND, ...this.#describe(start)];
-    let state = this.#judged(start);
+    let state = this.#checked(start);
     for (const wanted of path.slice(1)) {
       if (state instanceof Violation) break;
       const step = this.#steps(state).find(
@@ -134,10 +134,10 @@ class Explain {
     const place = this.#setting.slots + slot;
     after[slot] = outcome.body;
     after[place] = said.union(after[place] as number, said.enter(outcome.letters));
-    return { slot, what: outcome.what, state: this.#judged(after) };
+    return { slot, what: outcome.what, state: this.#checked(after) };
   }
 
-  #judged(state: readonly number[]): readonly number[] | Violation {
+  #checked(state: readonly number[]): readonly number[] | Violation {
     try {
       const answered = this.#search.answered(state);
       this.#promises.checkAll(answered);

@@ -170,30 +170,30 @@ describe('operations', () => {
 
   test('outcomes are true: executed is there, once and where it was said, not-executed is not', () => {
     const { tree, first } = planted();
-    const judge = (end: (operations: Operations) => readonly number[]): (() => void) => {
+    const checkOf = (end: (operations: Operations) => readonly number[]): (() => void) => {
       const operations = new Operations();
       const commands = end(operations);
       const tip = tree.endingAt({ index: 1, term: 1 }) ?? null;
       const node = { ...first, firstIndex: 2, lastIndex: 1 + commands.length, previous: tip, commands };
-      return () => operations.judge([first, node]);
+      return () => operations.check([first, node]);
     };
     const finished = (operations: Operations, index: number): number => {
       const operation = operations.begin('write', ignore);
       operations.executedAt(operation, index);
       return operation.number;
     };
-    judge((operations) => [finished(operations, 2), finished(operations, 3)])();
+    checkOf((operations) => [finished(operations, 2), finished(operations, 3)])();
     breaks(
       'acknowledged-lost',
-      judge((operations) => [finished(operations, 2)].slice(1)),
+      checkOf((operations) => [finished(operations, 2)].slice(1)),
     );
     breaks(
       'acknowledged-lost',
-      judge((operations) => [finished(operations, 3)]),
+      checkOf((operations) => [finished(operations, 3)]),
     );
     breaks(
       'executed-twice',
-      judge((operations) => [finished(operations, 2), 0]),
+      checkOf((operations) => [finished(operations, 2), 0]),
     );
     const refused = (operations: Operations): number => {
       const operation = operations.begin('write', ignore);
@@ -202,8 +202,8 @@ describe('operations', () => {
     };
     breaks(
       'refused-executed',
-      judge((operations) => [refused(operations)]),
+      checkOf((operations) => [refused(operations)]),
     );
-    judge((operations) => [refused(operations)].slice(1))();
+    checkOf((operations) => [refused(operations)].slice(1))();
   });
 });

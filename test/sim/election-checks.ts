@@ -73,7 +73,7 @@ export class ElectionChecks {
   readonly #core: WorkerHost['core'];
   #round = 0;
   /** The request for votes judged last: made again over a new link, it is still the same. */
-  #judged = '';
+  #lastChecked = '';
   /** Answers to the newest probe; a scribe asked again over a new link answers twice. */
   #replies: Told[] = [];
   /** What scribes told unasked when a leader's link closed (R9), and when that was heard. */
@@ -146,8 +146,8 @@ export class ElectionChecks {
     }
     if (message.kind !== 'vote' && message.kind !== 'transferVote') return;
     const request = `${this.#round} T${message.term}`;
-    if (this.#judged === request) return;
-    this.#judged = request;
+    if (this.#lastChecked === request) return;
+    this.#lastChecked = request;
     // As old as an answer to a probe may be by then: votes may be asked for once more before the attempt ends, where a link stands only then.
     this.#unasked = this.#unasked.filter(({ at }) => now - at < 2 * this.#world.plan.worker.electionTimeoutMinMillis);
     const told = [...this.#replies, ...this.#unasked];

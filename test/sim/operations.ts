@@ -79,7 +79,7 @@ export class Operations {
   }
 
   /** Against the committed log at the end: each command at most once, where it was said to be, and never one that was refused. */
-  judge(committed: readonly LogNode[]): void {
+  check(committed: readonly LogNode[]): void {
     const at = new Map<number, number>();
     for (const node of committed) {
       for (const [position, command] of node.commands.entries()) {

@@ -17,7 +17,7 @@ const STREAM = 7 * 2 ** 32;
 const MAX_BATCHES = 4;
 const MAX_SCRUB_MILLIS = 600;
 /** How often it is the newest configuration as well, of which there is little in a log. */
-const CONFIGURATION_CHANCE = 0.1;
+const CONFIGURATION_PROBABILITY = 0.1;
 
 export class Rot {
   readonly #world: World;
@@ -52,7 +52,7 @@ export class Rot {
     const from = place < 0.5 ? nodes.length - 1 - Math.floor(place * 10) : Math.floor((2 * place - 1) * nodes.length);
     const struck = nodes.slice(Math.max(0, from), Math.max(0, from) + this.#random.integer(1, MAX_BATCHES));
     const configured = site.disk.image.tip?.configured ?? null;
-    if (configured !== null && this.#random.chance(CONFIGURATION_CHANCE)) struck.push(configured);
+    if (configured !== null && this.#random.chance(CONFIGURATION_PROBABILITY)) struck.push(configured);
     for (const node of struck) {
       if (!this.#mayRot(site, node) || !site.disk.rot(node)) continue;
       this.#world.reach(site.process === null ? 'batch rots while nothing runs' : 'batch rots');

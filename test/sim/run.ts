@@ -120,7 +120,7 @@ class Run {
     if (this.#kind === 'halt') this.#halt();
     this.#heal(clients);
     this.#scan();
-    world.operations.judge(world.rules.ghost.nodes);
+    world.operations.check(world.rules.ghost.nodes);
   }
 
   /** Where members or leaders change, or calls come again, scribes drop their logs in every fourth seed. */
@@ -177,7 +177,7 @@ class Run {
     const isIdle = (): boolean => clients.idle && this.#repeats?.idle !== false;
     const equal = this.#for(50 * timeout, () => isIdle() && this.#converged());
     demand(equal, 'not-converged-after-heal', () => this.#lag());
-    this.#repeats?.judge();
+    this.#repeats?.check();
     const changes = world.rules.elections - elections;
     demand(changes <= 1, 'leader-changes-after-heal', () => `${changes} changes`);
   }

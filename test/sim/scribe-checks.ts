@@ -74,14 +74,14 @@ export class ScribeChecks {
   }
 
   writing(record: DiskRecord): void {
-    this.#judgeWrite(record.persist, record.node);
+    this.#checkWrite(record.persist, record.node);
     this.#written.replay(record);
     if (record.node === null) return;
     this.#unread.delete(record.node);
     this.#found.delete(record.node); // of a copy that was cut off before
   }
 
-  #judgeWrite(persist: Persist, node: LogNode | null): void {
+  #checkWrite(persist: Persist, node: LogNode | null): void {
     const { term, votedFor } = this.#written.hardState;
     if (persist.kind === 'hardState' && persist.hardState.term === term && votedFor !== null) {
       demand(

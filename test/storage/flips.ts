@@ -109,13 +109,13 @@ export class Victim {
   async try(damage: Damage): Promise<Verdict> {
     applyDamage(join(this.#copy, damage.file), damage);
     try {
-      return await this.#judge();
+      return await this.#check();
     } finally {
       copyFiles(this.#healthy, this.#copy);
     }
   }
 
-  async #judge(): Promise<Verdict> {
+  async #check(): Promise<Verdict> {
     let opened: TestJournal;
     try {
       opened = await TestJournal.open(this.#copy);

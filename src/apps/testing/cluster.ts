@@ -4,7 +4,7 @@ import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { ANYTHING, BOOLEAN, checkArgument, integer, LOGGER, optionsCheck } from '../../base/options.ts';
-import { figuresOf } from '../../net/status/services.ts';
+import { statsOf } from '../../net/status/services.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import type { ServiceFactory } from '../../node/worker/service.ts';
@@ -142,9 +142,9 @@ export async function testCluster<Of extends Machine = Machine>(
     throw error;
   });
   // To a state machine of bytes, the command that fires timers would mean something else.
-  const hasTimers = servers.workers.some((worker) => figuresOf<TimersStatus>(worker.status(), 'timers') !== undefined);
+  const hasTimers = servers.workers.some((worker) => statsOf<TimersStatus>(worker.status(), 'timers') !== undefined);
   const pending = (): number =>
-    Math.max(0, ...servers.workers.map((worker) => figuresOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
+    Math.max(0, ...servers.workers.map((worker) => statsOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
   const timers = hasTimers ? { service, pending, failed: 0 } : null;
   return {
     client: machineClient<Of>(service),

@@ -7,7 +7,7 @@ import type { ProcessTimes } from '../status/threads.ts';
 import { type Callee, Peer } from './peers.ts';
 import { askOnce } from './status-queries.ts';
 
-export interface LinkFigures {
+export interface LinkStats {
   /** The shortest of several requests that ask for nothing. */
   readonly roundTripMicros: number;
   /** Towards the server, on one connection. */
@@ -58,7 +58,7 @@ async function roundTripTo(peer: Callee): Promise<number> {
   return millis;
 }
 
-async function fill(peer: Callee, roundTripMillis: number): Promise<LinkFigures> {
+async function fill(peer: Callee, roundTripMillis: number): Promise<LinkStats> {
   const bursts: { bytes: number; millis: number; busyMillis: number }[] = [];
   const end = systemClock.now() + FILL_MILLIS + FILL_ROUND_TRIPS * roundTripMillis;
   let bytes = 16 * 1024;
@@ -69,8 +69,8 @@ async function fill(peer: Callee, roundTripMillis: number): Promise<LinkFigures>
     if (millis < QUEUE_MILLIS + roundTripMillis) bytes = Math.min(2 * bytes, MAX_BURST_BYTES);
   } while (systemClock.now() < end);
   // The first bursts measure slow start, or the credit of a traffic shaper.
-  const sum = (figure: keyof (typeof bursts)[number]): number =>
-    bursts.slice(-4).reduce((total, burst) => total + burst[figure], 0);
+  const sum = (field: keyof (typeof bursts)[number]): number =>
+    bursts.slice(-4).reduce((total, burst) => total + burst[field], 0);
   return {
     roundTripMicros: Math.round(1000 * roundTripMillis),
     bytesPerSecond: Math.round((1000 * sum('bytes')) / sum('millis')),
@@ -82,7 +82,7 @@ async function fill(peer: Callee, roundTripMillis: number): Promise<LinkFigures>
  * Measures the links from here to these servers, by their addresses; one that does not answer is left out. They are filled at
  * the same time, as by a leader, so those that share a network card get their share of it. Never rejects.
  */
-export async function measureLinks(addresses: readonly string[], access: Access): Promise<Record<string, LinkFigures>> {
+export async function measureLinks(addresses: readonly string[], access: Access): Promise<Record<string, LinkStats>> {
   const peers = addresses.map((address) => new Peer(access, address));
   const roundTrips = new Map<Peer, number>();
   await Promise.allSettled(peers.map((peer) => peer.open()));
@@ -90,7 +90,7 @@ export async function measureLinks(addresses: readonly string[], access: Access)
     const millis = await roundTripTo(peer).catch(() => null);
     if (millis !== null) roundTrips.set(peer, millis);
   }
-  const links = new Map<string, LinkFigures>();
+  const links = new Map<string, LinkStats>();
   await Promise.allSettled(
     [...roundTrips].map(async ([peer, millis]) => links.set(peer.address, await fill(peer, millis))),
   );
@@ -101,9 +101,9 @@ export async function measureLinks(addresses: readonly string[], access: Access)
 const areNumbers = (...values: readonly unknown[]): boolean => values.every(Number.isFinite);
 
 /** Has a worker measure its links to the scribes. Empty if it does not tell. */
-export async function linksOf(worker: string, access: Access): Promise<Map<string, LinkFigures>> {
+export async function linksOf(worker: string, access: Access): Promise<Map<string, LinkStats>> {
   const links = await askOnce(worker, access, { kind: 'measureLinks' }, LINKS_MILLIS).catch(() => ({}));
-  const told: [string, LinkFigures][] = Object.entries(links);
+  const told: [string, LinkStats][] = Object.entries(links);
   return new Map(told.filter(([, link]) => areNumbers(link?.roundTripMicros, link?.bytesPerSecond)));
 }
 

@@ -54,7 +54,7 @@ const ALARM = shaped<Omit<Alarm, 'server' | 'state'>>({
 });
 const ROW = shaped({ health: HEALTH, cells: STRINGS, why: STRING });
 const STATUS_FIELDS: Rules<ServiceStatus> = {
-  figures: OBJECT,
+  stats: OBJECT,
   lines: listOf(STRING),
   tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
   tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),

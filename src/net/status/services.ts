@@ -32,8 +32,8 @@ export interface StatusTable {
 
 /** What a service reports, as plain JSON. The texts of the leader are shown. What is wrong belongs in `worker.alarms`. */
 export interface ServiceStatus {
-  /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. Bug reports keep only numbers and booleans. */
-  readonly figures?: object;
+  /** For programs: `status --json` and `/status` have them, and `statsOf` finds them there. Bug reports keep only numbers and booleans. */
+  readonly stats?: object;
   /**
    * What `scriptorium status` prints.
    * @defaultValue one line with the name of the service, and those of its figures that are no objects or arrays
@@ -88,16 +88,16 @@ export interface ServicesStatus {
 }
 
 /** A status may only gain fields, and the protocol has the figures of these services as fields of the status itself. */
-export const TOP_LEVEL_FIGURES: readonly string[] = ['logs', 'timers', 'archive'];
+export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 
 /** The fields that these statuses, each with the name of its service, add to that of their worker. */
 export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatus]>): ServicesStatus {
   const services: Record<string, ServiceStatus> = {};
   const topLevel: Record<string, object> = {};
   for (const [name, status] of statuses) {
-    const { figures, ...rest } = status;
-    const isTopLevel = figures !== undefined && TOP_LEVEL_FIGURES.includes(name);
-    if (isTopLevel) topLevel[name] = figures;
+    const { stats, ...rest } = status;
+    const isTopLevel = stats !== undefined && TOP_LEVEL_STATS.includes(name);
+    if (isTopLevel) topLevel[name] = stats;
     services[name] = isTopLevel ? rest : status;
   }
   return { ...topLevel, services };
@@ -107,9 +107,9 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
  * The figures that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
  * @example const count = figuresOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
-export function figuresOf<Figures>(status: ServicesStatus | null | undefined, name: string): Figures | undefined {
-  const figures = TOP_LEVEL_FIGURES.includes(name)
+export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {
+  const stats = TOP_LEVEL_STATS.includes(name)
     ? Reflect.get(status ?? {}, name)
-    : status?.services?.[name]?.figures;
-  return (figures ?? undefined) as Figures | undefined;
+    : status?.services?.[name]?.stats;
+  return (stats ?? undefined) as Stats | undefined;
 }

@@ -54,12 +54,12 @@ export class SpaceQueue<Item> {
     if (this.#waiting.length > 0) this.write([]);
     if (event.kind !== 'message') return event;
     const { from, message } = event;
-    const verdict = this.judge(message);
+    const verdict = this.classify(message);
     if (verdict === 'whole') return event;
     return verdict === 'unstored' && message.kind === 'append' ? { kind: 'unstored', from, message } : null;
   }
 
-  judge(message: Message): Verdict {
+  classify(message: Message): Verdict {
     switch (message.kind) {
       case 'append':
         if (this.#takes(message.batches)) return 'whole';

@@ -10,7 +10,7 @@ import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
-import { JUDGED_ALARMS } from '../operator/health/kinds.ts';
+import { DERIVED_ALARMS } from '../operator/health/kinds.ts';
 import { histogram, type Metric, withLabels } from './exposition.ts';
 
 export const eventLoopMetric = (): Metric =>
@@ -157,7 +157,7 @@ interface ClusterAlarms {
 
 /** A kind that is not raised counts 0, so that its series exists before the first alert. */
 function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
-  const builtIn = Object.entries(JUDGED_ALARMS).map(([code, { severity }]) => ({ code, severity }));
+  const builtIn = Object.entries(DERIVED_ALARMS).map(([code, { severity }]) => ({ code, severity }));
   const counts = new Map<string, MetricSample>();
   const add = ({ code, severity }: Pick<Alarm, 'code' | 'severity'>, count: number): void => {
     const key = `${severity} ${code}`;

@@ -16,7 +16,7 @@ export interface Dashboard {
 const MAIN = `
 <header><h1>Scriptorium</h1><span id="verdict" role="status">asking the servers …</span><span id="cluster" class="note"></span></header>
 <main>
-<div id="figures" class="columns"></div>
+<div id="tiles" class="columns"></div>
 <div class="columns">
 <figure><h2>Writes per second</h2><div id="throughput"></div></figure>
 <figure><h2>Time until a write is durable</h2><div id="commits"></div></figure>

@@ -70,7 +70,7 @@ const shaded = (shade = 0): string =>
 const textOf = (text: string): string => escaped(unbroken(text));
 
 const tileOf = ({ label, value, note, health, isWide }: Tile): string =>
-  `<div class="figure ${health ?? ''}${isWide === true ? ' wide' : ''}"><div class="note">${textOf(label)}</div>` +
+  `<div class="tile ${health ?? ''}${isWide === true ? ' wide' : ''}"><div class="note">${textOf(label)}</div>` +
   `<div class="value">${textOf(value)}</div><div class="note">${textOf(note)}</div></div>`;
 
 const tileRow = (tiles: readonly Tile[]): string => `<div class="tiles">${tiles.map(tileOf).join('\n')}</div>`;
@@ -103,7 +103,7 @@ ${body.join('\n')}</table></div>${note === undefined ? '' : `<p class="note">${t
 }
 
 /** The axis names the unit of a time. */
-const figureOf = ({ title, unit, note, isWide }: Chart): string =>
+const chartOf = ({ title, unit, note, isWide }: Chart): string =>
   `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption class="note">${textOf(note)}</figcaption></figure>`;
 
 export function pageOf(page: Page): string {
@@ -114,14 +114,14 @@ export function pageOf(page: Page): string {
   const caution =
     warnings.length === 0
       ? ''
-      : `<div class="figure caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`;
+      : `<div class="tile caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`;
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
 ${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
 ${isBad ? caution + words : words + caution}
-<div class="cards">${charts.map(figureOf).join('\n')}
+<div class="cards">${charts.map(chartOf).join('\n')}
 ${code.map((it) => `<section class="wide"><h2>${escaped(it.title)}</h2><pre>${escaped(it.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}
 ${summary.length === 0 ? '' : `<section class="wide"><h2>In words</h2><ul class="summary">${sentences}</ul></section>`}</div>

@@ -36,12 +36,12 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
 }
 
 /** One figure of one load. */
-export function answerOf(name: string, figure: 'writes/s' | 'bytes/s' | 'p50' | 'p99', step: BenchReport): Answer {
+export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 'p99', step: BenchReport): Answer {
   const { time, load, result, limit } = step;
-  const isLatency = figure === 'p50' || figure === 'p99';
+  const isLatency = metric === 'p50' || metric === 'p99';
   const value = isLatency
-    ? result.latencyMicros[figure]
-    : result.throughput * (figure === 'bytes/s' ? load.valueBytes : 1);
-  const seconds = result.perSecond.map((it) => (isLatency ? it[`${figure}Micros`] : it.acknowledged));
-  return { name, unit: isLatency ? 'µs' : figure, value, range: rangeOf(value, seconds), time, limit };
+    ? result.latencyMicros[metric]
+    : result.throughput * (metric === 'bytes/s' ? load.valueBytes : 1);
+  const seconds = result.perSecond.map((it) => (isLatency ? it[`${metric}Micros`] : it.acknowledged));
+  return { name, unit: isLatency ? 'µs' : metric, value, range: rangeOf(value, seconds), time, limit };
 }

@@ -2,7 +2,7 @@
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
 import type { Answer } from './answer.ts';
-import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './findings.ts';
+import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './summary.ts';
 import { ALONE, hostsTable, quorumCells } from './host-tables.ts';
 import { openCurves, openPoints } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
@@ -21,8 +21,8 @@ export function parseRun(text: string): BenchRun | null {
     const run: BenchRun = JSON.parse(text);
     if (run.schema !== RUN_SCHEMA) return null;
     comparisonOf([{ name: '', run }]); // reads all that a comparison needs
-    const figures = run.answers.flatMap(({ value, range }) => [value, ...(range === null ? [] : [range[0], range[1]])]);
-    return figures.every((it) => Number.isFinite(it) && it >= 0) ? run : null;
+    const values = run.answers.flatMap(({ value, range }) => [value, ...(range === null ? [] : [range[0], range[1]])]);
+    return values.every((it) => Number.isFinite(it) && it >= 0) ? run : null;
   } catch {
     return null;
   }

@@ -1,6 +1,6 @@
 /** Puts the hardware, and what a load has used of it, into tables. */
 import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
-import type { LinkFigures } from '../../net/rpc/probes.ts';
+import type { LinkStats } from '../../net/rpc/probes.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, lastOfQuorum, quorumDisk } from '../load/hardware.ts';
 import type { Utilization } from '../load/utilization.ts';
@@ -8,7 +8,7 @@ import type { Utilization } from '../load/utilization.ts';
 const shown = (value: number | undefined, format: (value: number) => string): string =>
   value === undefined ? '' : format(value);
 
-const bandwidthOf = (link: LinkFigures | null | undefined): string =>
+const bandwidthOf = (link: LinkStats | null | undefined): string =>
   (link?.isLowerBound ? '≥ ' : '') + shown(link?.bytesPerSecond, formatSpeed);
 
 export const ALONE = ['disk p50', 'disk p99', 'disk bandwidth', 'round trip', 'link bandwidth'];

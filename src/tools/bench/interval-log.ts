@@ -1,6 +1,6 @@
 /** Writes a run as a HdrHistogram interval log: one histogram for each second. Many tools merge and draw such logs. */
 import { countsOf } from '../load/latencies.ts';
-import { nameOf } from './findings.ts';
+import { nameOf } from './summary.ts';
 import type { BenchRun } from './run.ts';
 
 /** Histograms hold microseconds; the log gives the longest of each second in milliseconds. */

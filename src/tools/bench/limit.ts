@@ -58,13 +58,13 @@ const STALL = 0.7;
 /** On one host, a shorter round trip is only the time that two threads take to wake up. */
 const WAKING_MICROS = 3000;
 
-interface Judged {
+interface Measured {
   readonly load: Pick<LoadOptions, 'outstanding' | 'rate' | 'batch'> & { workload: string; valueBytes: number };
   readonly result: Recorded;
   readonly utilization: readonly Utilization[];
 }
 
-const useOf = ({ utilization }: Judged, scribe: ScribeHardware): Utilization | undefined =>
+const useOf = ({ utilization }: Measured, scribe: ScribeHardware): Utilization | undefined =>
   utilization.find(({ id, roles }) => id === scribe.id && roles.includes('scribe'));
 
 /** The threads through which calls pass, unlike those of snapshots or of the compiler. A node has both roles' threads. */
@@ -74,7 +74,7 @@ function pathOf({ threads, roles }: Utilization): ThreadUse[] {
 }
 
 /** What `examine` says of the load and the leader, and of a scribe if every quorum has one of which it says something. */
-function inTheWay(step: Judged, hardware: Hardware, examine: typeof fullProcessors): Limit[] {
+function inTheWay(step: Measured, hardware: Hardware, examine: typeof fullProcessors): Limit[] {
   const find = (process: Utilization): Limit[] => examine(step, process);
   const ofScribe = (scribe: ScribeHardware): Limit[] => [useOf(step, scribe) ?? []].flat().flatMap(find);
   const needed = lastOfQuorum(hardware, (scribe) => useOf(step, scribe) && ofScribe(scribe).length);
@@ -83,7 +83,7 @@ function inTheWay(step: Judged, hardware: Hardware, examine: typeof fullProcesso
 }
 
 /** Whether the processors were full, and the threads of this host queued for them: if other processes can tell, besides `apart`. */
-function isContended({ utilization }: Judged, { host, processors }: Utilization, apart?: ThreadUse): boolean {
+function isContended({ utilization }: Measured, { host, processors }: Utilization, apart?: ThreadUse): boolean {
   const there = utilization.filter((it) => it.host === host);
   const waiting = sum(there.flatMap(pathOf).map((it) => (it === apart && there.length > 1 ? 0 : it.waiting)));
   return processors.busy >= BUSY && waiting + processors.stolen >= CONTENDED;
@@ -93,7 +93,7 @@ const isSaturated = ({ running, waiting }: ThreadUse): boolean => running + wait
 const isStarved = ({ running, waiting }: ThreadUse): boolean => waiting >= Math.max(HELD, 3 * running);
 
 /** Threads that never slept, and not because all had to queue for a processor. */
-function saturatedThreads(step: Judged, process: Utilization, isUsedUp = isSaturated): Limit[] {
+function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSaturated): Limit[] {
   const { id, host, roles } = process;
   const found = pathOf(process).filter(
     (it) => isUsedUp(it) && (it.running >= OWN_CORE || !isContended(step, process, it)),
@@ -109,7 +109,7 @@ function saturatedThreads(step: Judged, process: Utilization, isUsedUp = isSatur
   });
 }
 
-function fullProcessors(step: Judged, process: Utilization): Limit[] {
+function fullProcessors(step: Measured, process: Utilization): Limit[] {
   if (!isContended(step, process)) return [];
   const { busy, stolen } = process.processors;
   const theft = stolen < 0.1 ? '' : `; the hypervisor took ${formatShare(stolen)}`;
@@ -119,7 +119,7 @@ function fullProcessors(step: Judged, process: Utilization): Limit[] {
 }
 
 /** Disks and links that carried about as much as they do alone. */
-function fullBandwidths(step: Judged, hardware: Hardware): Limit[] {
+function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
   const written = (scribe: ScribeHardware): number => useOf(step, scribe)?.written.bytes ?? 0;
   const onDrive = ({ host, disk }: ScribeHardware): number =>
     sum(
@@ -153,7 +153,7 @@ function fullBandwidths(step: Judged, hardware: Hardware): Limit[] {
 }
 
 /** How long a usual call takes, and what is known of that time. Times in microseconds. */
-function partsOfCall(step: Judged, hardware: Hardware) {
+function partsOfCall(step: Measured, hardware: Hardware) {
   const { load, result, utilization } = step;
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
   // Calls that wait for earlier ones show only that something else is slow. Those that are late for no such reason count.
@@ -180,7 +180,7 @@ function partsOfCall(step: Judged, hardware: Hardware) {
 }
 
 /** Parts of a call that account for its time. */
-function longWaits(step: Judged, hardware: Hardware): Limit[] {
+function longWaits(step: Measured, hardware: Hardware): Limit[] {
   const { call, disk, trips, last } = partsOfCall(step, hardware);
   const ifLong = (kind: Limit['kind'], micros: number, where: string): Limit[] =>
     micros >= DOMINANT * call
@@ -196,7 +196,7 @@ function agreed(found: readonly Limit[]): Limit | undefined {
 }
 
 /** Finds what limits a load. `hardware`: as measured without it. */
-export function limitOf(step: Judged, hardware: Hardware): Limit {
+export function limitOf(step: Measured, hardware: Hardware): Limit {
   const { load, result, utilization } = step;
   if (faultsOf(result).length > 0) return limit('unknown', `calls failed with ${faultsOf(result).join(', ')}`);
   if (result.acknowledged === 0) return limit('unknown', 'no call was answered');
@@ -231,7 +231,7 @@ export function limitOf(step: Judged, hardware: Hardware): Limit {
  * threads, far below the rate of a `closed` load: with time to spare they make smaller batches, so they are busy at any rate.
  */
 export function whyMissed(
-  step: Judged & { limit: Limit },
+  step: Measured & { limit: Limit },
   closed: typeof step,
   hardware: Hardware,
   p99Micros: number,

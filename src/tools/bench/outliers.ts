@@ -23,7 +23,7 @@ const MORE_SHARE = 0.15;
 /** A snapshot is reported when it is stored, which is some time after its work began. */
 const EVENT_SECONDS = 2;
 
-const typical = <T>(all: readonly T[], figure: (one: T) => number): number => median(all.map(figure)) ?? 0;
+const typical = <T>(all: readonly T[], metric: (one: T) => number): number => median(all.map(metric)) ?? 0;
 
 function seenIn(
   { samples, events, result, utilization }: BenchReport,
@@ -34,7 +34,7 @@ function seenIn(
   // A call counts in the second in which it ends. What has delayed it may lie in the second before.
   const first = Math.max(0, from - 1);
   const during = samples.slice(first, to);
-  const max = (figure: (second: SystemSample) => number): number => Math.max(0, ...during.map(figure));
+  const max = (metric: (second: SystemSample) => number): number => Math.max(0, ...during.map(metric));
   // When the longest write to a disk was is not known, so it is told only with the longest call.
   const isLongest = result.perSecond.every(({ maxMicros }) => maxMicros <= longestMicros);
   const fsyncMicros = Math.max(0, ...utilization.map(({ stages }) => stages.fsync.maxMicros));

@@ -9,7 +9,7 @@ import type { Target } from '../load/load.ts';
 import type { Calls, Follow } from '../load/subject.ts';
 import { sequenceOf } from '../load/workload.ts';
 
-export interface ReaderFigures {
+export interface ReaderStats {
   readonly latencyMicros: Latencies;
   /** Calls whose entries did not reach the reader. They count with all the time that it has waited for them. */
   readonly unseen: number;
@@ -59,7 +59,7 @@ export class Reader {
   }
 
   /** Waits until the reader has all calls of a load that is over. */
-  async finish(signal: AbortSignal): Promise<ReaderFigures> {
+  async finish(signal: AbortSignal): Promise<ReaderStats> {
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(), TIMEOUT_MILLIS);
     if (this.#due.size > 0 && this.#error === null)
@@ -67,11 +67,11 @@ export class Reader {
     clearTimeout(timer);
     const unseen = this.#due.size;
     for (const last of this.#due.keys()) this.#record(last);
-    const figures = { latencyMicros: this.#latencies.summary(), unseen, error: this.#error };
+    const stats = { latencyMicros: this.#latencies.summary(), unseen, error: this.#error };
     if (unseen > 0) this.#error ??= 'DEADLINE_EXCEEDED'; // late entries would pass for those of the next load
     this.#latencies.reset();
     this.#startMillis = Number.POSITIVE_INFINITY;
-    return figures;
+    return stats;
   }
 
   async close(): Promise<void> {

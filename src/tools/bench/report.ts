@@ -9,7 +9,7 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import { type Reading, type Utilization, utilizationBetween } from '../load/utilization.ts';
 import { type Limit, limitOf } from './limit.ts';
-import type { ReaderFigures } from './reader.ts';
+import type { ReaderStats } from './reader.ts';
 import { type SystemSample, startSampler } from './system-samples.ts';
 
 export type WorkloadName = 'append' | 'synthetic' | 'set' | 'kv' | 'journal' | 'machine' | 'read';
@@ -35,7 +35,7 @@ export interface BenchReport {
   /** What the scribes saw during the load, and how many seconds after its beginning. */
   readonly events: readonly { readonly seconds: number; readonly text: string }[];
   /** Absent if no reader has followed the log. */
-  readonly reader?: ReaderFigures;
+  readonly reader?: ReaderStats;
   /** CPU seconds of all processes per million entries; null for remote servers or if nothing was acknowledged. */
   readonly cpuSecondsPerMillion: number | null;
   /** Of the load, the leader and each scribe. */

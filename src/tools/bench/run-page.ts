@@ -4,7 +4,7 @@ import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/w
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
-import { bestOf, nameOf, tilesOf, warningsOf } from './findings.ts';
+import { bestOf, nameOf, tilesOf, warningsOf } from './summary.ts';
 import { onHosts, threadsTable } from './host-tables.ts';
 import { loadCurves, openCurves, openPoints } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
@@ -80,10 +80,10 @@ function eventsOf(step: BenchReport, name: string): ChartEvent[] {
   ];
 }
 
-function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Micros'): Chart {
+function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Micros'): Chart {
   const featured = featuredOf(steps);
   const seconds = Math.max(...featured.map(({ result }) => result.perSecond.length));
-  const isLatency = figure === 'p99Micros';
+  const isLatency = metric === 'p99Micros';
   return {
     title: isLatency ? 'Latency (p99) over time' : 'Throughput over time',
     note: isLatency
@@ -96,7 +96,7 @@ function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Mi
     series: featured.map((step) => ({
       name: nameOf(step, steps),
       // A logarithmic scale has no place for 0.
-      values: Array.from({ length: seconds }, (_, at) => step.result.perSecond[at]?.[figure] || null),
+      values: Array.from({ length: seconds }, (_, at) => step.result.perSecond[at]?.[metric] || null),
     })),
   };
 }

@@ -7,7 +7,7 @@ import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { costTable } from '../machine/costs.ts';
-import { answeringSteps, nameOf, timesAsMuch } from './findings.ts';
+import { answeringSteps, nameOf, timesAsMuch } from './summary.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
@@ -31,7 +31,7 @@ const latencyCells = ({ p50, p99, p999, max }: Latencies, alone?: number): strin
   ...[p99, p999, max].map(formatMicros),
 ];
 
-function figuresOf(name: string, { result, utilization }: BenchReport, hardware: Hardware): string[] {
+function rowOf(name: string, { result, utilization }: BenchReport, hardware: Hardware): string[] {
   const scribes = utilization.filter(({ roles }) => roles.includes('scribe') && result.acknowledged > 0);
   const [syncs, bytes] = (['syncs', 'bytes'] as const).map((what) =>
     median(scribes.map(({ written }) => written[what] / result.throughput)),
@@ -48,14 +48,14 @@ function figuresOf(name: string, { result, utilization }: BenchReport, hardware:
 export const writesOf = (run: BenchRun): BenchReport[] =>
   answeringSteps(run).filter(({ load }) => load.workload !== 'read');
 
-export const figuresTable = (run: BenchRun): Table => ({
+export const statsTable = (run: BenchRun): Table => ({
   title: 'Figures',
   note: "× disk: the figure to its left, divided by that of a quorum's disk alone. syncs, bytes: what a scribe wrote for each write.",
   head: ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', 'p99.9', 'max', 'syncs', 'bytes'],
   rows: writesOf(run).flatMap((step) => [
-    figuresOf(nameOf(step, run.steps), step, run.hardware),
+    rowOf(nameOf(step, run.steps), step, run.hardware),
     ...(step.reader === undefined ? [] : [['  to a reader', '', '', ...latencyCells(step.reader.latencyMicros)]]),
-    ...besideOf(step, run).map((other) => figuresOf(`  ${other.load.mode}`, other, run.hardware)),
+    ...besideOf(step, run).map((other) => rowOf(`  ${other.load.mode}`, other, run.hardware)),
   ]),
 });
 
@@ -74,7 +74,7 @@ export const stagesTable = (run: BenchRun): Table => ({
 export const tablesOf = (run: BenchRun): Table[] => [
   hostsTable(run.hardware),
   aloneTable(run.hardware),
-  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : figuresTable(run),
+  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : statsTable(run),
   ...(run.machine ? [costTable(run.machine)] : []),
 ];
 

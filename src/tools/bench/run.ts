@@ -99,8 +99,8 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
     if (signal.aborted)
       throw new ScriptoriumError('ABORTED', 'told to stop before a load was measured: there is no report');
     const tell = (rate: number, p99: number, failed: number): void => {
-      const figures = `${formatCount(rate)}/s, p99 ${formatMicros(p99)}, ${failed} failed`;
-      progress(`${Math.round((performance.now() - start) / 1000)} s  ${settingOf(step)}: ${figures}`);
+      const stats = `${formatCount(rate)}/s, p99 ${formatMicros(p99)}, ${failed} failed`;
+      progress(`${Math.round((performance.now() - start) / 1000)} s  ${settingOf(step)}: ${stats}`);
     };
     const onProgress: LoadOptions['onProgress'] = ({ lastSecond: last, failed }) =>
       last && tell(last.acknowledged, last.p99Micros, failed);

@@ -13,7 +13,7 @@ import type { WorkerStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
-import { archiveFigures } from '../../ops/archive/service/status.ts';
+import { archiveStats } from '../../ops/archive/service/status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { launchWorker } from '../../start-worker.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
@@ -160,7 +160,7 @@ export async function joinCluster(
       'BAD_OPTION',
       'this cluster takes no snapshots, so the load would stay on its disks for ever: nothing was written; give --allow-log-growth to accept that, for bench with --outstanding or --rate and no --sustain',
     );
-  if (archiveFigures(leader)?.setting && !allowsGrowth)
+  if (archiveStats(leader)?.setting && !allowsGrowth)
     throw new ScriptoriumError(
       'BAD_OPTION',
       'this cluster has an archive, which would keep the gigabytes of the load: nothing was written; give --allow-log-growth to accept that',

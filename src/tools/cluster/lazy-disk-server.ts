@@ -213,10 +213,10 @@ function trySync(file: File, unique: bigint): number | null {
 }
 
 function obey(command: string): void {
-  const [below = '', condition = '', figure = ''] = command.trim().split(' ');
-  if (condition === 'slow') syncMillis = Number(figure);
+  const [below = '', condition = '', amount = ''] = command.trim().split(' ');
+  if (condition === 'slow') syncMillis = Number(amount);
   else conditions.set(below, condition);
-  if (condition === 'off') for (const file of files.values()) if (!hasPower(file)) lose(file, Number(figure));
+  if (condition === 'off') for (const file of files.values()) if (!hasPower(file)) lose(file, Number(amount));
   const before = waiting;
   waiting = [];
   for (const { unique, file } of before) {

@@ -6,7 +6,7 @@ import { scribeStatus } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { judge } from '../../ops/operator/health/judge.ts';
+import { checkHealth } from '../../ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import { until } from '../cluster/until.ts';
 import { foreignData } from './foreign-data.ts';
@@ -32,7 +32,7 @@ export async function whyNotHealthy(workers: readonly string[], waitMillis: numb
   const end = performance.now() + waitMillis;
   for (;;) {
     const cluster = await watch.poll({ access, scribes: access.scribes, workers });
-    const wrong = judge({ cluster }).filter(({ severity }) => severity === 'bad');
+    const wrong = checkHealth({ cluster }).filter(({ severity }) => severity === 'bad');
     const silent = cluster.unreachableWorkers.map((address) => `the worker at ${address} does not answer`);
     const [why = null] = [...wrong.map(({ subject, message }) => `${subject}: ${message}`), ...silent];
     if (why === null || performance.now() >= end) return why;

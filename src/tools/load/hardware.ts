@@ -1,5 +1,5 @@
 /** What the hardware allows without a load: the hosts, the disk of each scribe, and the link to it. */
-import type { LinkFigures } from '../../net/rpc/probes.ts';
+import type { LinkStats } from '../../net/rpc/probes.ts';
 import { type HostStatus, hostStatus } from '../../net/status/process-status.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { type DiskProbe, probeDisk, QUICK_PROBE } from '../../storage/journal-tools.ts';
@@ -24,7 +24,7 @@ export interface ScribeHardware {
   readonly host: string;
   readonly disk: Disk | null;
   /** From the leader. */
-  readonly link: LinkFigures | null;
+  readonly link: LinkStats | null;
 }
 
 export interface Hardware {
@@ -34,7 +34,7 @@ export interface Hardware {
   readonly commitQuorum: number;
   readonly leader: { readonly id: string; readonly host: string } | null;
   /** Where the load is made, and its link to a leader in another process. */
-  readonly load: { readonly host: string; readonly link: LinkFigures | null };
+  readonly load: { readonly host: string; readonly link: LinkStats | null };
 }
 
 export const hostOf = ({ name, cpu, cores, memoryBytes, kernel }: Host): Host => ({
@@ -79,10 +79,10 @@ export function lastOfQuorum(
   return known.sort((left, right) => left.cost - right.cost)[commitQuorum - 1] ?? null;
 }
 
-type DiskFigure = Exclude<keyof Disk, 'fileSystem' | 'device'>;
+type DiskMetric = Exclude<keyof Disk, 'fileSystem' | 'device'>;
 
 /** What the disks of a quorum reach. Each figure is chosen by itself, so they may be those of different disks. */
-export function quorumDisk(hardware: Hardware, figure: DiskFigure): number | undefined {
-  const sign = figure.endsWith('Micros') ? 1 : -1;
-  return lastOfQuorum(hardware, ({ disk }) => (disk === null ? undefined : sign * disk[figure]))?.disk?.[figure];
+export function quorumDisk(hardware: Hardware, metric: DiskMetric): number | undefined {
+  const sign = metric.endsWith('Micros') ? 1 : -1;
+  return lastOfQuorum(hardware, ({ disk }) => (disk === null ? undefined : sign * disk[metric]))?.disk?.[metric];
 }

@@ -14,7 +14,7 @@ import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { HarmedStore } from './archive/harmed-store.ts';
-import { judgeRestore } from './archive/restore.ts';
+import { checkRestore } from './archive/restore.ts';
 import { Clocks } from './clocks.ts';
 import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
@@ -118,7 +118,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     http,
     ...(options.isEmbedded === true && {
       throughApplications: () => applicationClient(http, () => answered++),
-      figures: () => ({ 'calls answered through the applications': answered }),
+      stats: () => ({ 'calls answered through the applications': answered }),
     }),
     access: { ...ANYBODY, security },
     tls,
@@ -134,8 +134,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       );
     },
     ...(hasArchive && {
-      restore: (judge) =>
-        judgeRestore(cluster, store, { ...serverOptions(options, clocks), machine: cluster.options.machine! }, judge),
+      restore: (check) =>
+        checkRestore(cluster, store, { ...serverOptions(options, clocks), machine: cluster.options.machine! }, check),
     }),
     end: () => cluster.end().finally(release).finally(scratch.remove),
   };

@@ -198,12 +198,17 @@ function historyTable({ faults, events }: StressResult): Table {
   };
 }
 
-function figureTables({ figures }: StressResult): Table[] {
-  const rows = Object.entries(figures).map(([what, count]) => [what, formatCount(count)]);
+function statsTables({ stats }: StressResult): Table[] {
+  const rows = Object.entries(stats).map(([what, count]) => [what, formatCount(count)]);
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 
 /** `seed` and `command` let a reader repeat the run. */
+/** The JSON that `timeline.json` and the page hold. That stored format has the statistics under the key `figures`. */
+export function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
+  return { seed, ...rest, figures: stats };
+}
+
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;
@@ -270,13 +275,13 @@ export function stressPage(result: StressResult, seed: number, command: string):
         ]),
       },
       historyTable(result),
-      ...figureTables(result),
+      ...statsTables(result),
       {
         title: 'Calls that failed',
         head: ['error', 'calls'],
         rows: Object.entries(recorded.errors).map(([code, count]) => [code, formatCount(count)]),
       },
     ],
-    report: { seed, ...result },
+    report: storedReportOf(result, seed),
   });
 }

@@ -13,7 +13,7 @@ import { WrongAnswer } from './answers.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
 import { openStore } from './store-workload.ts';
-import type { Figures, Servers, Target } from './target.ts';
+import type { Stats, Servers, Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
 import type { OpenWorkload, Workload } from './workload.ts';
 
@@ -64,7 +64,7 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   /** Why it is not valid, in words. */
   readonly report: string;
   readonly calls: CallCounts;
-  readonly figures: Figures;
+  readonly stats: Stats;
   readonly phases: number;
   readonly faults: readonly FaultRecord[];
   readonly gaps: Timeline['gaps'];
@@ -84,7 +84,7 @@ class Stress {
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
   #phases = 0;
-  #restored: Figures | undefined;
+  #restored: Stats | undefined;
 
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
@@ -96,7 +96,7 @@ class Stress {
     const sampling = setInterval(() => void this.#hosts.sample(this.#timeline.seconds), 1000);
     try {
       await Promise.all([this.#open(), this.#hosts.findScribes().then(() => this.#hosts.sample(0))]);
-      await this.#unlessItFails(() => this.#harmAndJudge());
+      await this.#unlessItFails(() => this.#harmAndCheck());
       // Also where the cluster did not recover: what clients were told before may be wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
@@ -112,10 +112,10 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      figures: Object.assign(
+      stats: Object.assign(
         {},
-        ...this.#workloads.map((it) => it.figures()),
-        this.#target.figures?.(),
+        ...this.#workloads.map((it) => it.stats()),
+        this.#target.stats?.(),
         this.#restored,
       ),
       phases: this.#phases,
@@ -131,7 +131,7 @@ class Stress {
     const { seed, directory, workloads = [openStore] } = this.#options;
     const shared = { target: this.#target, random: new Random(seed), directory, observe: this.#timeline.observe };
     for (const open of workloads)
-      this.#workloads.push(await open({ ...shared, find: ({ verdict, report }) => this.#find(verdict, report) }));
+      this.#workloads.push(await open({ ...shared, fail: ({ verdict, report }) => this.#fail(verdict, report) }));
   }
 
   async #each(step: (workload: Workload) => Promise<void>): Promise<void> {
@@ -146,8 +146,8 @@ class Stress {
     this.#restored = await this.#target.restore?.((servers) => this.#readAgain(servers));
   }
 
-  async #closePhase(judge: (workload: Workload) => Promise<void>): Promise<void> {
-    await this.#each(judge);
+  async #closePhase(check: (workload: Workload) => Promise<void>): Promise<void> {
+    await this.#each(check);
     this.#phases += 1;
   }
 
@@ -156,9 +156,9 @@ class Stress {
       await step();
     } catch (error) {
       const { message } = error as Error;
-      this.#find(error instanceof WrongAnswer ? 'invalid' : 'unknown', `the run ended early: ${message}`);
+      this.#fail(error instanceof WrongAnswer ? 'invalid' : 'unknown', `the run ended early: ${message}`);
       const halted = await this.#whyHalted();
-      if (halted !== null) this.#find('invalid', `the cluster itself says that it lost something: ${halted}`);
+      if (halted !== null) this.#fail('invalid', `the cluster itself says that it lost something: ${halted}`);
     }
   }
 
@@ -170,27 +170,27 @@ class Stress {
     return all.map((status) => status?.notReady ?? '').find((reason) => reason.startsWith('HALTED')) ?? 'HALTED';
   }
 
-  async #harmAndJudge(): Promise<void> {
+  async #harmAndCheck(): Promise<void> {
     const { seconds, signal, onFault } = this.#options;
     const isOver = (): boolean =>
       this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.minFaults;
     for (const workload of this.#workloads) workload.start();
     const served = (): Promise<void> => this.#each((it) => it.served());
     await served();
-    let judged = Promise.resolve();
-    const isValid = (): Promise<boolean> => judged.then(() => this.#verdict === 'valid');
+    let checked = Promise.resolve();
+    const isValid = (): Promise<boolean> => checked.then(() => this.#verdict === 'valid');
     while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
       const fault = await this.#target.phase(this.#timeline, served, isValid);
       if (fault !== null) onFault?.(fault);
       this.#hosts.noteMemory(this.#timeline.seconds);
       if (fault !== null) void this.#hosts.findScribes();
       // At most two chapters are in memory: the one that is judged and the one that goes on.
-      await judged;
-      judged = this.#closePhase((it) => it.closePhase());
-      judged.catch(() => {}); // awaited with the next one
+      await checked;
+      checked = this.#closePhase((it) => it.closePhase());
+      checked.catch(() => {}); // awaited with the next one
     }
-    await judged;
-    if (signal?.aborted === true) this.#find('unknown', 'told to stop early; nothing wrong was found before');
+    await checked;
+    if (signal?.aborted === true) this.#fail('unknown', 'told to stop early; nothing wrong was found before');
   }
 
   async #compareLogs(): Promise<void> {
@@ -206,13 +206,13 @@ class Stress {
         return code === 0 ? true : undefined;
       });
     } catch {
-      if (ended === VERIFY_FOUND_WRONG) this.#find('invalid', `the scribes' logs differ:\n${said}`);
-      else this.#find('unknown', `the scribes' logs could not be compared:\n${said}`);
+      if (ended === VERIFY_FOUND_WRONG) this.#fail('invalid', `the scribes' logs differ:\n${said}`);
+      else this.#fail('unknown', `the scribes' logs could not be compared:\n${said}`);
     }
   }
 
   /** What is invalid stays invalid; the first reason is reported. */
-  #find(verdict: 'invalid' | 'unknown', report: string): void {
+  #fail(verdict: 'invalid' | 'unknown', report: string): void {
     if (this.#verdict === 'invalid' || this.#verdict === verdict) return;
     this.#verdict = verdict;
     this.#report = report;

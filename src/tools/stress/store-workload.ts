@@ -7,12 +7,12 @@ import { until } from '../cluster/until.ts';
 import { WrongAnswer } from './answers.ts';
 import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
 import { HistoryFiles } from './history-files.ts';
-import { judgeBank } from './judge-bank.ts';
+import { checkBank } from './check-bank.ts';
 import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { ClientAccess } from './store-access.ts';
-import { callerOf, type Figures, type Servers } from './target.ts';
+import { callerOf, type Stats, type Servers } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
 
@@ -66,11 +66,11 @@ class StoreWorkload implements Workload {
   }
 
   closePhase(): Promise<void> {
-    return this.#judge(Promise.all([this.#load.closePhase(), this.#bank.closePhase()]));
+    return this.#check(Promise.all([this.#load.closePhase(), this.#bank.closePhase()]));
   }
 
   finish(): Promise<void> {
-    return this.#judge(Promise.all([this.#load.finish(), this.#bank.finish()]));
+    return this.#check(Promise.all([this.#load.finish(), this.#bank.finish()]));
   }
 
   async readAgain({ workers, tls }: Servers): Promise<void> {
@@ -89,7 +89,7 @@ class StoreWorkload implements Workload {
     }
   }
 
-  figures(): Figures {
+  stats(): Stats {
     return {};
   }
 
@@ -100,15 +100,15 @@ class StoreWorkload implements Workload {
     await Promise.all([this.#remover.close(), this.#bank.close()]);
   }
 
-  async #judge(closed: Promise<[Operation[], BankPhase]>): Promise<void> {
+  async #check(closed: Promise<[Operation[], BankPhase]>): Promise<void> {
     const [operations, bank] = await closed;
-    const { find } = this.#context;
+    const { fail } = this.#context;
     this.#phases += 1;
     this.#files.write(this.#phases, operations, bank.operations);
     const { verdict, report } = checkHistory(operations);
-    if (verdict !== 'valid') find({ verdict: verdict === 'invalid' ? 'invalid' : 'unknown', report });
-    const wrong = judgeBank(bank);
-    if (wrong !== null) find({ verdict: 'invalid', report: `the bank of chapter ${this.#phases}: ${wrong}` });
+    if (verdict !== 'valid') fail({ verdict: verdict === 'invalid' ? 'invalid' : 'unknown', report });
+    const wrong = checkBank(bank);
+    if (wrong !== null) fail({ verdict: 'invalid', report: `the bank of chapter ${this.#phases}: ${wrong}` });
     const written = operations.filter(({ key, ending }) => key.startsWith('kept:') && ending.kind === 'answered');
     let kept = 0;
     for (const { key, action } of written) {
@@ -116,8 +116,8 @@ class StoreWorkload implements Workload {
       this.#kept.set(key, action.value);
       kept += 1;
     }
-    const judged = new Set(operations.map(({ key }) => key));
+    const checked = new Set(operations.map(({ key }) => key));
     const banks = new Set(bank.operations.map(({ key }) => key));
-    await this.#remover.remove([...judged, ...[...banks].flatMap(keysOfBank)].filter((key) => !this.#kept.has(key)));
+    await this.#remover.remove([...checked, ...[...banks].flatMap(keysOfBank)].filter((key) => !this.#kept.has(key)));
   }
 }

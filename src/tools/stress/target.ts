@@ -7,7 +7,7 @@ import type { Caller } from './store-access.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
 
 /** Counts by what they count, in words. They show that the run did what it claims to have tried. */
-export type Figures = Readonly<Record<string, number>>;
+export type Stats = Readonly<Record<string, number>>;
 
 /** How clients reach a cluster. */
 export interface Servers {
@@ -38,12 +38,12 @@ export interface Target extends Servers {
    * `isValid` when the chapters before have been read again and judged.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
-  /** If it has an archive: restores that into a new cluster, which runs until `judge` has ended. */
-  restore?(judge: (restored: Servers) => Promise<void>): Promise<Figures>;
+  /** If it has an archive: restores that into a new cluster, which runs until `check` has ended. */
+  restore?(check: (restored: Servers) => Promise<void>): Promise<Stats>;
   /** Runs `verify` near the scribes, so that their logs need not come here. */
   verify?(): Promise<Finished>;
   /** If it outlives the run: resolves when `status` would end with 0. */
   healthy?(): Promise<void>;
-  figures?(): Figures;
+  stats?(): Stats;
   end(): Promise<void>;
 }

@@ -1,10 +1,10 @@
 /** Clients that use a cluster in one way while it is harmed, with the judge of what they are told. */
 import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
-import type { Figures, Servers, Target } from './target.ts';
+import type { Stats, Servers, Target } from './target.ts';
 
 /** Why a run is not valid. */
-interface Finding {
+interface Failure {
   readonly verdict: 'invalid' | 'unknown';
   readonly report: string;
 }
@@ -15,7 +15,7 @@ export interface WorkloadContext {
   /** For histories. */
   readonly directory: string;
   readonly observe: (call: Call) => void;
-  readonly find: (finding: Finding) => void;
+  readonly fail: (failure: Failure) => void;
 }
 
 /** Each step rejects with WrongAnswer if a guarantee was broken, and with another error if it cannot tell. */
@@ -29,7 +29,7 @@ export interface Workload {
   finish(): Promise<void>;
   /** After `finish`, if nothing was found: looks whether what was written long ago is there, in the target or a restore of it. */
   readAgain(servers: Servers): Promise<void>;
-  figures(): Figures;
+  stats(): Stats;
   /** Never rejects. After a valid run it removes what it has written. */
   close(isValid: boolean): Promise<void>;
 }

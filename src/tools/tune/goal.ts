@@ -20,9 +20,9 @@ const UNITS: Readonly<Record<string, number>> = { us: 1, µs: 1, ms: 1000, s: 1_
 /** Parses `max-throughput`, or a latency such as `p99<2ms`. Returns undefined for any other text. */
 export function parseGoal(text: string): Goal | undefined {
   if (text === MAX_THROUGHPUT) return null;
-  const [, name = '', figure = '', unit = ''] = /^(p[\d.]+) *< *(\d+(?:\.\d+)?) *(us|µs|ms|s)$/.exec(text) ?? [];
+  const [, name = '', amount = '', unit = ''] = /^(p[\d.]+) *< *(\d+(?:\.\d+)?) *(us|µs|ms|s)$/.exec(text) ?? [];
   const percentile = PERCENTILES[name];
-  const belowMicros = Number(figure) * (UNITS[unit] ?? 0);
+  const belowMicros = Number(amount) * (UNITS[unit] ?? 0);
   return percentile === undefined || belowMicros === 0 ? undefined : { percentile, belowMicros, text };
 }
 

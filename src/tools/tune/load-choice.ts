@@ -30,8 +30,8 @@ export const WORTH = 0.05;
 
 const inFlight = ({ outstanding, batch }: Point): number => outstanding * batch;
 
-const minBy = (points: readonly Point[], figure: (point: Point) => number): Point | undefined =>
-  points.toSorted((left, right) => figure(left) - figure(right) || left.batch - right.batch)[0];
+const minBy = (points: readonly Point[], metric: (point: Point) => number): Point | undefined =>
+  points.toSorted((left, right) => metric(left) - metric(right) || left.batch - right.batch)[0];
 
 /**
  * Returns the load with the fewest commands in flight that reaches 95 % of the best throughput; null without any point.

@@ -2,7 +2,7 @@
 import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../ops/web/report-page.ts';
-import { limitTile } from '../bench/findings.ts';
+import { limitTile } from '../bench/summary.ts';
 import { aloneTable, hostsTable, onHosts } from '../bench/host-tables.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { isSameLoad, type Point } from './load-choice.ts';

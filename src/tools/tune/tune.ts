@@ -15,7 +15,7 @@ import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
-import { type Range, rangeOfMedian, spread } from './figures.ts';
+import { type Range, rangeOfMedian, spread } from './statistics.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
   chooseLoad,
@@ -78,7 +78,7 @@ interface Verdict {
  * Judges whether fixed limits of a worker's batches are better than its defaults. `ratios`: for each pair of
  * measurements, one right after the other, the throughput with fixed limits by the default.
  */
-export function judge(ratios: readonly number[]): Verdict {
+export function verdictOf(ratios: readonly number[]): Verdict {
   const ratio = rangeOfMedian(ratios);
   if (ratio.min > 1 && ratio.median > 1 + WORTH) return { kind: 'behind', ratio };
   const isLevel = ratio.median <= 1 + WORTH && ratio.max <= 1 + 2 * WORTH;
@@ -358,7 +358,7 @@ export class Tuning {
     const setting = fixed.toSorted((left, right) => throughput(right) - throughput(left))[0]!.setting!;
     if (this.#signal.aborted) return { settings, abRun: null };
     const { ratios, isUsable } = await this.#pairs(load, setting, 1);
-    const verdict = judge(ratios);
+    const verdict = verdictOf(ratios);
     // Throughput that costs the goal is no gain.
     const kind = verdict.kind === 'behind' && !isUsable ? 'level' : verdict.kind;
     return { settings, abRun: { setting, verdict: { ...verdict, kind } } };

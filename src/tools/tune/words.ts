@@ -1,7 +1,7 @@
 /** Says in sentences what was found, and what to do with it. */
 
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
-import { crowdingOf } from '../bench/findings.ts';
+import { crowdingOf } from '../bench/summary.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
 import { ownerOf, type Setting } from './settings.ts';

@@ -69,11 +69,11 @@ class Run {
     await Promise.all([consumer(), consumer(), this.#disturb()]);
     const dead: Job[] = [];
     for await (const { index } of this.#group.deadLetters()) dead.push(this.#jobs[index - 1]!);
-    for (const job of this.#jobs) this.#judge(job, dead.filter((other) => other === job).length);
+    for (const job of this.#jobs) this.#checkJob(job, dead.filter((other) => other === job).length);
     return dead;
   }
 
-  #judge(job: Job, letters: number): void {
+  #checkJob(job: Job, letters: number): void {
     const { kind, seen, successes } = job;
     const demand = (holds: boolean, what: string) => assert.ok(holds, `${what}: ${JSON.stringify(job)}`);
     demand(letters === 1 || (letters === 0 && successes > 0), 'lost, or a dead letter twice');

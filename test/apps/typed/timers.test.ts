@@ -116,7 +116,7 @@ test('a timer that throws changes nothing, and holds up no other', () => {
   };
   table.fireDue(2, run);
   assert.deepEqual(seen, ['good ran']);
-  assert.deepEqual(table.figures, {
+  assert.deepEqual(table.stats, {
     pending: 1,
     nextMillis: 1002,
     failed: 1,
@@ -136,7 +136,7 @@ test('a timer that ends the state machine is given up after a second skip, and t
   assert.deepEqual(fire(table, 2), ['before']);
   skip();
   assert.deepEqual([fire(table, 2), fire(table, 1e9)], [['after'], ['later', 'last']]);
-  assert.match(`${table.figures.lastFailure}`, /^poison: .*skipped/);
+  assert.match(`${table.stats.lastFailure}`, /^poison: .*skipped/);
   assert.deepEqual([table.resolve([1], 1e9), fire(table, 1e9)], [1, ['poison']]);
 });
 
@@ -158,7 +158,7 @@ function leader() {
         world.proposals++;
         if (world.share >= 0.75 && options?.evenIfFull !== true) throw new Error('memory is full');
         world.fired += commands.flatMap(() => fire(table, now())).length;
-        job.applied(table.figures);
+        job.applied(table.stats);
         return { firstIndex: 1, results: [table.fired(now())] };
       },
     } satisfies Partial<LogService> as unknown as LogService,
@@ -177,7 +177,7 @@ function leader() {
   const set = (millis: number): void => {
     table.after(now(), millis, 'c', INPUT);
     table.commit();
-    job.applied(table.figures);
+    job.applied(table.stats);
   };
   const pass = async (millis: number): Promise<number[]> => {
     clock.advance(millis);
@@ -207,7 +207,7 @@ test('timers fire when memory is full, but wait, and say why, when it is nearly 
   set(1);
   assert.deepEqual(await pass(1), [2, 1]);
   assert.deepEqual(await pass(100), [2, 1]);
-  const { lateMillis, firingError } = Object(job.status()?.figures);
+  const { lateMillis, firingError } = Object(job.status()?.stats);
   assert.deepEqual([lateMillis, firingError], [100, 'memory is full']);
   world.share = 0.5;
   assert.deepEqual(await pass(150), [3, 2]);
@@ -218,7 +218,7 @@ test('the leader writes nothing while timers wait for the packer, and says why t
   set(1);
   job.applied({ pending: 1, nextMillis: 2, failed: 0, lastFailure: null, mustWait: true });
   assert.deepEqual(await pass(100), [0, 0]);
-  assert.match(Object(job.status()?.figures).firingError, /wait to be packed/);
+  assert.match(Object(job.status()?.stats).firingError, /wait to be packed/);
   set(5000);
   assert.deepEqual(await pass(1), [1, 1]);
 });
@@ -249,12 +249,12 @@ const billing = (wording: string) =>
     }),
   });
 
-const figuresIn = ({ machine }: Running) => Object(machine.report?.().timers);
+const statsIn = ({ machine }: Running) => Object(machine.report?.().timers);
 
 /** Returns the pause before each entry. */
 function fireAll(running: Running): number[] {
   const pauses: number[] = [];
-  for (let next = figuresIn(running).nextMillis; next !== null; next = figuresIn(running).nextMillis) {
+  for (let next = statsIn(running).nextMillis; next !== null; next = statsIn(running).nextMillis) {
     pauses.push(next - running.nowMillis);
     running.nowMillis = next;
     running.apply(Uint8Array.of(TYPED_COMMAND.fire));
@@ -280,7 +280,7 @@ test('a timer that throws is tried again with growing pauses, kept with its erro
   const { error, ...kept } = (await failedIn(running))[0]!;
   assert.deepEqual(kept, { number: 0, name: 'bill', id: 'i', input: 5n, attempts: 10, nextMillis: null });
   assert.match(error, /a bad row \(timers\.test\.[jt]s:\d+\)/);
-  assert.match(figuresIn(running).lastFailure, /a bad row/);
+  assert.match(statsIn(running).lastFailure, /a bad row/);
 
   const { retry } = machineClient(running.service).failedTimers;
   assert.deepEqual([await retry([0, 0, 7]), fireAll(running)], [1, [0]]);
@@ -308,9 +308,9 @@ test('timers wait while 64 MiB of records are in memory, and none fails for it',
   for (let count = 0; count < 70; count++) running.call('plan');
   running.nowMillis += 5;
   for (let count = 0; count < 2; count++) running.apply(Uint8Array.of(TYPED_COMMAND.fire));
-  assert.deepEqual([figuresIn(running).pending, figuresIn(running).mustWait], [6, true]);
+  assert.deepEqual([statsIn(running).pending, statsIn(running).mustWait], [6, true]);
   const reports = machineClient(running.service).logs.log('reports');
   await reports.truncatePrefix(64);
   fireAll(running);
-  assert.deepEqual([(await reports.status()).lastIndex, figuresIn(running).failed], [70, 0]);
+  assert.deepEqual([(await reports.status()).lastIndex, statsIn(running).failed], [70, 0]);
 });

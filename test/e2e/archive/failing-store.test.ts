@@ -11,7 +11,7 @@ import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Client } from '../../../src/node/client/client.ts';
 import { createKeyFile } from '../../../src/ops/archive/key-file.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -36,7 +36,7 @@ const connect = ({ workers }: Cluster): Promise<Client> =>
   Client.connect({ workers: workers.map(({ address }) => address) });
 
 async function progressOf(cluster: Cluster) {
-  return archiveFigures(await cluster.workerStatus((await cluster.leader()).id))?.progress;
+  return archiveStats(await cluster.workerStatus((await cluster.leader()).id))?.progress;
 }
 
 const archived = (cluster: Cluster, index: number): Promise<true> =>

@@ -9,7 +9,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
-import { logsFigures } from '../../../src/apps/logs/server/status.ts';
+import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { hashOfVersion } from '../../../src/node/machine/code.ts';
 import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
 import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
@@ -66,7 +66,7 @@ class Rolling {
   async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
     const { cluster, hasPacks } = this.#stage;
     while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
-    const packed = async () => logsFigures(await cluster.workerStatus(id))?.storage?.packBytes ?? 0;
+    const packed = async () => logsStats(await cluster.workerStatus(id))?.storage?.packBytes ?? 0;
     const before = await packed();
     if (hasPacks) await until('another pack', async () => (await packed()) > before || undefined);
     const { code, stderr } = await this.run(version, 'snapshot', 'take', '--compact');

@@ -169,22 +169,22 @@ const taken = (): boolean => true;
 describe('S27: a scribe with a full disk', () => {
   test('takes every message as it is while there is room', () => {
     const space = new SpaceQueue(new Disk(), taken);
-    for (const message of [append(), append(1000), vote, fetch, read]) assert.equal(space.judge(message), 'whole');
+    for (const message of [append(), append(1000), vote, fetch, read]) assert.equal(space.classify(message), 'whole');
   });
 
   test('hears appends without storing them, from the first that does not fit until there is room for a segment', () => {
     const disk = new Disk();
     const space = new SpaceQueue(disk, taken);
     disk.full = true;
-    assert.equal(space.judge(append(500)), 'whole', 'what still fits is stored');
-    assert.equal(space.judge(append(600, 600)), 'unstored');
-    assert.equal(space.judge(append(10)), 'unstored', 'it would leave a gap');
-    assert.equal(space.judge(append()), 'unstored');
-    for (const message of [fetch, chunk]) assert.equal(space.judge(message), 'lost');
-    for (const message of [vote, read]) assert.equal(space.judge(message), 'whole');
+    assert.equal(space.classify(append(500)), 'whole', 'what still fits is stored');
+    assert.equal(space.classify(append(600, 600)), 'unstored');
+    assert.equal(space.classify(append(10)), 'unstored', 'it would leave a gap');
+    assert.equal(space.classify(append()), 'unstored');
+    for (const message of [fetch, chunk]) assert.equal(space.classify(message), 'lost');
+    for (const message of [vote, read]) assert.equal(space.classify(message), 'whole');
     disk.full = false;
     disk.free = 10_000;
-    for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(space.judge(message), 'whole');
+    for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(space.classify(message), 'whole');
   });
 
   test('leaves room for a snapshot, which only entries that are no commands may take', () => {
@@ -196,22 +196,22 @@ describe('S27: a scribe with a full disk', () => {
     });
     const verdicts = [of('command', 400), of('command', 401), of('configuration', 401), of('command', 401)];
     assert.deepEqual(
-      verdicts.map((message) => space.judge(message)),
+      verdicts.map((message) => space.classify(message)),
       ['whole', 'unstored', 'whole', 'unstored'],
     );
     const load = of('synthetic', 401);
     const mark = load.batches.map((batch) => ({ ...batch, note: { kind: 'mark', nodeMajor: 20 } as const }));
-    assert.deepEqual([space.judge(load), space.judge({ ...load, batches: mark })], ['unstored', 'whole']);
+    assert.deepEqual([space.classify(load), space.classify({ ...load, batches: mark })], ['unstored', 'whole']);
     const hashes = load.batches.map((batch) => ({ ...batch, note: { kind: 'engine', hashes: batch.bytes } as const }));
-    assert.equal(space.judge({ ...load, batches: hashes }), 'unstored');
+    assert.equal(space.classify({ ...load, batches: hashes }), 'unstored');
   });
 
   test('hears nothing that may have it write once the reserve is used up', () => {
     const disk = new Disk();
     const space = new SpaceQueue(disk, taken);
     Object.assign(disk, { full: true, free: 0, reserve: false });
-    for (const message of [append(1), append(), vote, fetch, chunk]) assert.equal(space.judge(message), 'lost');
-    assert.equal(space.judge(read), 'whole');
+    for (const message of [append(1), append(), vote, fetch, chunk]) assert.equal(space.classify(message), 'lost');
+    assert.equal(space.classify(read), 'whole');
   });
 
   test('keeps what it let through and found no room for, in order, and lets nothing more through before that is written', () => {
@@ -228,9 +228,9 @@ describe('S27: a scribe with a full disk', () => {
     space.write(['vote 3']);
     assert.deepEqual(written, ['term 1', 'vote 1']);
     disk.reserve = true;
-    assert.equal(space.judge(append(1)), 'lost', 'it would come before the votes');
+    assert.equal(space.classify(append(1)), 'lost', 'it would come before the votes');
     assert.deepEqual(space.allow({ kind: 'tick' }), { kind: 'tick' });
     assert.deepEqual(written, ['term 1', 'vote 1', 'vote 2', 'vote 3']);
-    assert.equal(space.judge(append(1)), 'whole');
+    assert.equal(space.classify(append(1)), 'whole');
   });
 });

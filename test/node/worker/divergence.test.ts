@@ -11,7 +11,7 @@ import type { Rig } from '../../../src/apps/testing/rig.ts';
 import { TYPED_COMMAND, TYPED_QUERY } from '../../../src/apps/typed/format/calls.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import type { WorkerNode } from '../../../src/node/worker/node.ts';
-import { judge } from '../../../src/ops/operator/health/judge.ts';
+import { checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { bytesOf } from '../../apps/typed/runtime/running.ts';
@@ -40,7 +40,7 @@ async function start(rig: Rig, workerId: string, machine: Machine, execArgv?: st
 function checkFinds(rig: Rig, code: string) {
   const contacts = { ...rig.contacts, workers: [...rig.workers.values()].map(({ address }) => address) };
   return until(code, async () =>
-    judge({ cluster: await new ClusterWatch().poll(contacts) }).find((found) => found.code === code),
+    checkHealth({ cluster: await new ClusterWatch().poll(contacts) }).find((found) => found.code === code),
   );
 }
 

@@ -138,7 +138,7 @@ test('only a leader is woken: once if that succeeds, again if it fails, and neve
 
 test('a status or metrics that would break their readers are left out', () => {
   const shapes = [
-    { figures: { big: 1n } },
+    { stats: { big: 1n } },
     { tiles: [null] },
     { alarms: [] },
     { lines: ['x'.repeat(2 ** 20)] },

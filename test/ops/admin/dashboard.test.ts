@@ -9,11 +9,11 @@ import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
 
-const FIGURES: OverviewText = {
+const OVERVIEW: OverviewText = {
   clusterId: 'c1',
   health: 'warning',
   alarms: [`scribe b: slow ${MARKUP}`],
-  figures: [
+  tiles: [
     { label: 'Leader', value: 'w2', note: 'for 1 min', health: 'good', ageMillis: 60_000 },
     { label: 'Last failover', value: '1 min ago', note: 'w2 leads instead of w1', health: 'good', ageMillis: 60_000 },
   ],
@@ -51,13 +51,13 @@ test(
       whyNotReady: () => null,
       status: () => ({}),
       metrics: () => [],
-      cluster: async () => FIGURES,
+      cluster: async () => OVERVIEW,
     });
     context.after(() => server.close());
     await withPage(async (page) => {
       await page.goto(`http://${server.address}/`);
       await page.locator('#delays canvas').waitFor();
-      assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1\smin$/);
+      assert.match((await page.locator('.tile').first().textContent())!, /^Leaderw2since .*for 1\smin$/);
       assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
       assert.equal(await page.locator('#events span').first().textContent(), 'w2 leads instead of w1');
       const labels = await page.locator('#delays .event-label').allTextContents();
@@ -68,7 +68,7 @@ test(
       assert.equal(await page.locator('img').count(), 0);
 
       await page.setViewportSize({ width: 390, height: 700 });
-      const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.figure')].map((it) => it.offsetTop)");
+      const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.tile')].map((it) => it.offsetTop)");
       assert.equal(tops[0], tops[1], 'a phone shows two figures in a row');
 
       // As in an application's server: the page finds its figures below a prefix, with and without a slash.

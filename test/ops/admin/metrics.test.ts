@@ -17,7 +17,7 @@ import { histogram, merged } from '../../../src/ops/admin/exposition.ts';
 import { processMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
 import { expositionOf } from '../../../src/ops/admin/pages.ts';
 import { archiveMetrics } from '../../../src/ops/archive/service/status.ts';
-import { judge } from '../../../src/ops/operator/health/judge.ts';
+import { checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -50,7 +50,7 @@ function print(): Promise<string> {
     madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services }),
     record,
     { endsMillis: 9000 },
-    { raised: judge({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
+    { raised: checkHealth({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
     [...logsMetrics(logs, 0), ...archiveMetrics(undefined), ...http],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics(new ManualClock(), silentLogger), null);

@@ -35,7 +35,7 @@ const mail: ServiceFactory = ({ alarms }) => ({
     alarms.update(LOST_MAIL, null);
   },
   status: () => ({
-    figures: { sent: 3 },
+    stats: { sent: 3 },
     tiles: [{ label: 'Mail', value: '3', note: 'sent', health: 'good' }],
   }),
   metrics: () => [counter('mail_sent_total', 'Mails that were sent.', 3)],
@@ -54,7 +54,7 @@ test("a user's service shows in the metrics, the dashboard and commands that lac
   assert.match(metrics, /^mail_sent_total 3$/m);
   assert.match(metrics, /^scriptorium_alarms\{code="late-mail",severity="warning"\} 1$/m);
   assert.match(metrics, /^scriptorium_alarms\{code="lost-mail",severity="warning"\} 0$/m);
-  assert.equal(JSON.parse(await get('/cluster')).figures.at(-1).label, 'Mail');
+  assert.equal(JSON.parse(await get('/cluster')).tiles.at(-1).label, 'Mail');
   assert.match(await run('status'), /^mail: sent 3$/m);
   assert.match(
     await run('check'),

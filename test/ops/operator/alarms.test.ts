@@ -14,7 +14,7 @@ import { NamedLogs } from '../../../src/logs.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { openSecurity } from '../../../src/net/security.ts';
 import { upgradeMachine } from '../../../src/ops/operator/control/upgrade-code.ts';
-import { judge } from '../../../src/ops/operator/health/judge.ts';
+import { checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { type ClusterContacts, ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import type { AlarmKind, EngineContext, EngineServer, ServiceFactory } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -28,7 +28,7 @@ const LOCAL = { host: '127.0.0.1', port: 0 };
 
 const finds = (contacts: ClusterContacts, wanted: string) =>
   until(wanted, async () =>
-    judge({ cluster: await new ClusterWatch().poll(contacts) }).find(({ code }) => code === wanted),
+    checkHealth({ cluster: await new ClusterWatch().poll(contacts) }).find(({ code }) => code === wanted),
   );
 
 const BILLS = {

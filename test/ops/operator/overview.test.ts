@@ -133,8 +133,8 @@ describe('the overview', () => {
 
   test('says that a worker leads again if it has succeeded itself', () => {
     const history = remembers(event('leader', 70_000, { who: 'w2', term: LED_BY_W1.term + 1 }));
-    const { figures } = describeOverview(overviewOf(cluster(leaderSince('elected'), [scribe('a', { history })])));
-    assert.equal(figures.find(({ label }) => label === 'Last failover')?.note, 'w2 leads again');
+    const { tiles } = describeOverview(overviewOf(cluster(leaderSince('elected'), [scribe('a', { history })])));
+    assert.equal(tiles.find(({ label }) => label === 'Last failover')?.note, 'w2 leads again');
   });
 
   test('tells an event once that several servers have seen', () => {

@@ -26,7 +26,7 @@ test('a report has what was found, but no text of errors that may quote commands
     digests: [{ index: 5, digest: 'hunter2' }],
     machineSettings: { owner: 'hunter2' },
     ...servicesStatus(
-      ['logs', 'mail'].map((name) => [name, { figures: { count: 3, last: { name: 'hunter2' } }, lines: ['hunter2'] }]),
+      ['logs', 'mail'].map((name) => [name, { stats: { count: 3, last: { name: 'hunter2' } }, lines: ['hunter2'] }]),
     ),
   });
   const verdict = {
@@ -42,7 +42,7 @@ test('a report has what was found, but no text of errors that may quote commands
   assert.match(version, /^\d+\.\d+\.\d+/);
   assert.equal(alarms[0].code, 'slow-disk');
   assert.equal(cluster.workers[0].notReady, 'HALTED');
-  assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.figures.count], [3, 3]);
+  assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.stats.count], [3, 3]);
   assert.equal(diskTimes.a.p50Micros, 64_000);
   await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
 });

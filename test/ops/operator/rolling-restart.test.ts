@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
+import { healthOf, checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
@@ -15,7 +15,7 @@ const machine = {
 test('a rolling restart waits for a scribe and for a worker that are not back', async (context) => {
   const rig = await startRig(context, { scribes: 3 });
   const { scribes } = rig.contacts;
-  const alarms = async () => judge({ cluster: await new ClusterWatch().poll({ scribes, workers: [] }) });
+  const alarms = async () => checkHealth({ cluster: await new ClusterWatch().poll({ scribes, workers: [] }) });
   const untilFound = (wanted: string) =>
     until(wanted, async () => (await alarms()).some(({ code }) => code === wanted) || undefined);
   const untilHealthy = () => until('health', async () => healthOf(await alarms()) !== 'bad' || undefined);

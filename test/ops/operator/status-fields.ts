@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { ROOT } from '../../harness/root.ts';
 
 /** Names, settings and amounts, and parts that have a type of their own. Rules may compare them with those of other servers. */
-const FIGURES: Readonly<Record<string, string>> = {
+const STATS: Readonly<Record<string, string>> = {
   ArchiveProgress: 'index scrub snapshotIndex',
   ArchiveStatus: 'progress',
-  GroupFigures: 'log name',
+  GroupStats: 'log name',
   GroupStatus: 'deadLetters floor lag pending',
   HistoryStatus: 'activity events runsMillis',
   HostStatus: 'cores cpu kernel memoryBytes name node wallMillis',
   LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport',
-  LogFigures: 'bytes name records recordsPerSecond',
+  LogStats: 'bytes name records recordsPerSecond',
   LogsStatus: 'busiest bytes count groups largest storage',
   NodeStatus: 'scribe worker',
   ObjectsStatus: 'bytes held repaired',
@@ -20,12 +20,12 @@ const FIGURES: Readonly<Record<string, string>> = {
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
     isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects packs repaired scribeId snapshot
     storageUuid tail term workers writeMode written zone`,
-  ScrubFigures: 'mended passed',
+  ScrubStats: 'mended passed',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',
   SparesStatus: 'afterMillis last',
   TcpStatus: 'packets roundTripMicros',
-  TimerFigures: 'nextMillis pending',
+  TimerStats: 'nextMillis pending',
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
     electionTimeoutMillis engine machineSettings
     heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones sessions
@@ -45,24 +45,27 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'ObjectsStatus.lastError': 'failing-repair',
   'PacksStatus.lastError': 'failing-repair',
   'ScribeStatus.notReady': 'lagging-scribe',
-  'ScrubFigures.fault': 'damaged-archive',
+  'ScrubStats.fault': 'damaged-archive',
   'SnapshotsStatus.failures': 'failing-snapshots',
-  'TimerFigures.failed': 'failed-timers',
-  'TimerFigures.lastFailure': 'failed-timers',
+  'TimerStats.failed': 'failed-timers',
+  'TimerStats.lastFailure': 'failed-timers',
   'TimersStatus.firingError': 'failing-job',
 };
+
+/** The statistics of an embedded log, which no server reports in its status. */
+const NOT_IN_A_STATUS = ['DurableLogStats', 'JournalStats'];
 
 /** As `Type.field`. They are read from the public declarations, so a new field counts as a problem until it is listed above. */
 export function problemFields(): readonly string[] {
   const declarationsOf = (module: string): string => readFileSync(join(ROOT, 'dist/src', `${module}.d.ts`), 'utf8');
   const types = [...declarationsOf('index').matchAll(/\{([^}]*)\} from '(.*)\.ts'/g)].flatMap(([, names, module]) =>
-    [...declarationsOf(module!).matchAll(/^export interface (\w+(?:Status|Figures|Progress))\b.*?^\}/gms)].filter(
-      ([, type]) => names!.split(/\W+/).includes(type!),
+    [...declarationsOf(module!).matchAll(/^export interface (\w+(?:Status|Stats|Progress))\b.*?^\}/gms)].filter(
+      ([, type]) => names!.split(/\W+/).includes(type!) && !NOT_IN_A_STATUS.includes(type!),
     ),
   );
   return types.flatMap(([text, type]) =>
     Array.from(text.matchAll(/^ {4}(?:readonly )?(\w+)\??:/gm), ([, field]) => field!)
-      .filter((field) => FIGURES[type!]?.split(/\s+/).includes(field) !== true)
+      .filter((field) => STATS[type!]?.split(/\s+/).includes(field) !== true)
       .map((field) => `${type}.${field}`)
       .filter((name) => !(name in DETAILS)),
   );

@@ -139,5 +139,5 @@ export function swizzle(seed: number, rounds: number, cores: Cores): void {
   );
   clients.stop();
   pass(world, 2000);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
 }

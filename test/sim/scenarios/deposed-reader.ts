@@ -54,7 +54,7 @@ function play(world: World, variant: Variant): Reads | null {
   }
   world.network.healAll();
   pass(world, 1500);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return { onLease, writesBeside };
 }
 

@@ -62,7 +62,7 @@ function play(world: World): boolean {
   world.network.healAll();
   clients.stop();
   pass(1500);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return met;
 }
 

@@ -49,7 +49,7 @@ function play(world: World): number {
   }
   clients.stop();
   pass(world, TIMEOUT_MILLIS);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return world.operations.executed.length;
 }
 

@@ -55,7 +55,7 @@ function playLostContact(world: World): Contact | null {
   pass(world, 1000);
   clients.stop();
   pass(world, 1500);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return { suspended, resumed, millis, executed: world.operations.executed.length - before };
 }
 
@@ -99,7 +99,7 @@ function playFarTerms(world: World): number {
   pass(world, 1000);
   clients.stop();
   pass(world, 1500);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return world.operations.executed.length - before;
 }
 

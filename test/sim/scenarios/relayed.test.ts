@@ -53,7 +53,7 @@ function play(world: World): number {
   const all = (): boolean => world.liveWorkers.every(({ appliedIndex }) => appliedIndex >= committed);
   demand(pass(world, MILLIS, all), 'not-converged-after-heal', () => `not all workers have applied ${committed}`);
   pass(world, MILLIS);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   const fed = (world.reached.get('learner is fed') ?? 0) - before.fed;
   return fed / (world.rules.ghost.nodes.length - before.batches);
 }

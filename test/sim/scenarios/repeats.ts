@@ -55,7 +55,7 @@ export class Repeats {
   }
 
   /** Every state machine has applied each answered call, at the index of its answer. */
-  judge(): void {
+  check(): void {
     if (this.#answered.length > 0) this.#world.reach('call is answered twice');
     for (const { site, thread } of this.#world.liveWorkers)
       for (const { command, index } of this.#answered) {

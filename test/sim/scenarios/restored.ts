@@ -81,7 +81,7 @@ class Restored {
     for (const site of this.#world.workers) this.#world.startWorker(site);
     this.#serve();
     this.#rests();
-    this.#world.operations.judge(this.#world.rules.ghost.nodes);
+    this.#world.operations.check(this.#world.rules.ghost.nodes);
   }
 
   /** The leader must hear of it and stop; and again when anybody is started anew. */

@@ -51,6 +51,6 @@ function play(world: World): number {
   demand(told || lost <= 0, 'rolled-back-disk-unnoticed', () => `${old.scribeId} lost ${lost} entries`);
   clients.stop();
   pass(world, 1500);
-  world.operations.judge(world.rules.ghost.nodes);
+  world.operations.check(world.rules.ghost.nodes);
   return lost;
 }

@@ -10,7 +10,7 @@ import { Archive } from '../../../src/ops/archive/archive.ts';
 import { markKey } from '../../../src/ops/archive/format/names.ts';
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { coverAfter, holesOf, spansOf } from '../../../src/ops/archive/plan/spans.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
 import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
@@ -72,10 +72,10 @@ export async function demandLevel(scene: Scene): Promise<void> {
   const isLevel = await world.until(60_000, async () => {
     const { commitIndex } = leaderOf(cluster) ?? {};
     const newest = Math.max(...cluster.scribes.map(({ node }) => node?.status().snapshot?.index ?? 0));
-    const { lastError, lagMillis, snapshotIndex = -1 } = archiveFigures(leaderOf(cluster))?.progress ?? {};
+    const { lastError, lagMillis, snapshotIndex = -1 } = archiveStats(leaderOf(cluster))?.progress ?? {};
     return lastError === null && lagMillis === 0 && snapshotIndex >= newest && (await endOf(scene)) === commitIndex;
   });
-  demand(isLevel, 'archive-stalls', () => JSON.stringify(archiveFigures(leaderOf(cluster))));
+  demand(isLevel, 'archive-stalls', () => JSON.stringify(archiveStats(leaderOf(cluster))));
 }
 
 /** Each worker that follows puts one mark into the folder, some seconds after its start. */
@@ -183,8 +183,8 @@ export async function archiveGaps(world: World): Promise<void> {
   await demandLevel(stage);
   const spans = spansOf(await listingOf(archiveOf(stage)));
   await demandCommands(stage, witness, spans.at(-1)!.first.index);
-  await witness.judge();
-  const gaps = () => JSON.stringify(archiveFigures(leaderOf(cluster))?.progress?.gaps);
+  await witness.check();
+  const gaps = () => JSON.stringify(archiveStats(leaderOf(cluster))?.progress?.gaps);
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
   demand((await cluster.alarms()).includes('archive-gap'), 'gap-not-told', () => 'no alarm');

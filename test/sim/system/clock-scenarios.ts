@@ -1,7 +1,7 @@
 /** P34: clocks are set wrong, one by one and all together. The log's time is judged by the timestamps of records, and by what expires. */
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { spansOf } from '../../../src/ops/archive/plan/spans.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
 import { archiveOf, demandLevel, leaderOf, start } from './archive-scenarios.ts';
@@ -144,7 +144,7 @@ export async function agedSnapshot(world: World): Promise<void> {
   await world.sleep(5000);
   demand(dropped().length === 0, 'one-clock-decides', () => `${dropped()} have dropped their log`);
   demand(await world.until(30_000, () => dropped().length >= 2), 'log-unbounded', () => `only ${dropped()} have`);
-  await witness.judge();
+  await witness.check();
 }
 
 /** An operator whose clock is ahead restores a backup. */
@@ -156,7 +156,7 @@ export async function restorersClock(world: World): Promise<void> {
   await exportSnapshot(stage);
   world.clockErrors.set(cluster.operator.name, WEEKS);
   await restoreExport(stage);
-  await witness.judge();
+  await witness.check();
   demand(!(await cluster.alarms()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
 }
 
@@ -168,7 +168,7 @@ export async function foundersClock(world: World): Promise<void> {
     cluster.file = { ...cluster.file, createdMillis: before + WEEKS };
   });
   const isArchived = async (): Promise<boolean> => {
-    const { lagMillis = 0, index } = archiveFigures(leaderOf(scene.cluster))?.progress ?? {};
+    const { lagMillis = 0, index } = archiveStats(leaderOf(scene.cluster))?.progress ?? {};
     demand(lagMillis < DAY_MILLIS, 'wrong-alarms', () => `the archive is said to lag by ${lagMillis} ms`);
     return Boolean(index);
   };

@@ -1,6 +1,6 @@
-import { logsFigures } from '../../../src/apps/logs/server/status.ts';
+import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
@@ -55,7 +55,7 @@ export async function coldPacks(world: World): Promise<void> {
       demand(
         world.schedule.now < end,
         PROGRESS,
-        () => `${code} at ${count}: ${logsFigures(leaderOf(cluster))?.packingError}`,
+        () => `${code} at ${count}: ${logsStats(leaderOf(cluster))?.packingError}`,
       );
       await world.sleep(code === null ? 20 : 250);
     }
@@ -105,7 +105,7 @@ export async function coldPacks(world: World): Promise<void> {
     demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
   const alarms = await cluster.alarms();
   demand(!alarms.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${alarms}`);
-  await witness.judge();
+  await witness.check();
   await read(count);
 
   await witness.deleteAll();
@@ -140,7 +140,7 @@ export async function unsharedFolder(world: World): Promise<void> {
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
   const bulk = (await new LogWitness(cluster).connect('bulk')).log('bulk');
   const isRefused = () =>
-    /no pack leaves.*another folder/.test(archiveFigures(leaderOf(cluster))?.progress?.lastError ?? '');
+    /no pack leaves.*another folder/.test(archiveStats(leaderOf(cluster))?.progress?.lastError ?? '');
   for (let count = 1; !isRefused(); count++) {
     await codeOf(bulk.append(recordOf(count)));
     await world.sleep(100);

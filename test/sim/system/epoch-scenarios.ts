@@ -5,7 +5,7 @@ import { ANYBODY } from '../../../src/apps/streams/http/access.ts';
 import type { Handler, ResponseHeaders } from '../../../src/apps/streams/http/exchange.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
 import type { RecordId } from '../../../src/logs.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
@@ -59,8 +59,8 @@ interface RestorePoint {
 
 async function demandArchived({ world, cluster }: Scene): Promise<void> {
   const isLevel = (leader = leaderOf(cluster)) =>
-    leader !== undefined && archiveFigures(leader)?.progress?.index === leader.commitIndex;
-  demand(await world.until(60_000, isLevel), 'archive-stalls', () => JSON.stringify(archiveFigures(leaderOf(cluster))));
+    leader !== undefined && archiveStats(leader)?.progress?.index === leader.commitIndex;
+  demand(await world.until(60_000, isLevel), 'archive-stalls', () => JSON.stringify(archiveStats(leaderOf(cluster))));
 }
 
 /** A cluster that is restored to this point takes over the addresses. */
@@ -163,7 +163,7 @@ const passes = (call: Promise<unknown>, ...codes: string[]): Promise<boolean> =>
   );
 
 /** What a step has given out holds if and only if the step is part of this history; some of it only while it is the last. */
-async function judgeStep({ logs, http, send }: User, history: readonly Step[], step: Step): Promise<void> {
+async function checkStep({ logs, http, send }: User, history: readonly Step[], step: Step): Promise<void> {
   const isKept = history.includes(step);
   const isLast = history.at(-1) === step;
   const expect = (what: string, holds: boolean, isTaken: boolean): void =>
@@ -204,19 +204,19 @@ export async function epochs(world: World): Promise<void> {
   const steps: Step[] = [];
   let history: readonly Step[] = [];
   let user = await startUser(scene);
-  const judge = () => Promise.all(steps.map((step) => judgeStep(user, history, step)));
+  const check = () => Promise.all(steps.map((step) => checkStep(user, history, step)));
   const write = async (count: number): Promise<void> => {
     for (let left = count; left > 0; left--) {
       steps.push(await takeStep(scene, user, history));
       history = [...history, steps.at(-1)!];
-      if (history.length < steps.length) await judge();
+      if (history.length < steps.length) await check();
     }
   };
   /** Resolves with the moment before the new cluster's first record. */
   const goOnFrom = async (step: Step, point: RestorePoint = step): Promise<RestorePoint> => {
     user = await restoreTo(scene, user, point);
     history = [...step.before, step];
-    await judge();
+    await check();
     const { index } = await user.send({ kind: GROUP_OPERATION.remove, log: 'early', group: 'none' });
     if (random.chance(0.3)) await disturb(scene);
     if (random.chance(0.5)) await rebuildFromSnapshot(scene);

@@ -5,7 +5,7 @@ import { lastIndex } from '../../../src/core/types.ts';
 import { keyOf } from '../../../src/ops/archive/format/names.ts';
 import { firstOf } from '../../../src/ops/archive/lister.ts';
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { SNAPSHOT_SEGMENTS } from '../../../src/ops/archive/service/uploader.ts';
 import { encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
 import { demand } from '../violation.ts';
@@ -179,7 +179,7 @@ export async function oldArchive(world: World): Promise<void> {
   cluster.startAll();
   const client = await cluster.connect('load');
   await client.proposeSyntheticBatch(Array(SNAPSHOT_SEGMENTS).fill(Buffer.alloc(1)), { deadlineMillis: 60_000 });
-  const hasSnapshot = () => (archiveFigures(leaderOf(cluster))?.progress?.snapshotIndex ?? 0) > 0;
+  const hasSnapshot = () => (archiveStats(leaderOf(cluster))?.progress?.snapshotIndex ?? 0) > 0;
   demand(await world.until(30_000, hasSnapshot), AGELESS, () => 'no snapshot ends the stretch');
   await client.close();
   killAll(cluster);

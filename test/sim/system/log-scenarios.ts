@@ -68,8 +68,8 @@ function rotPacks({ world, random, cluster }: Scene): () => string[] {
 }
 
 /** The promise; and that the records were packed and merged, and their space comes back when the logs are deleted. */
-async function judge({ world, cluster, witness, catalog, early }: LogStage): Promise<void> {
-  await witness.judge();
+async function check({ world, cluster, witness, catalog, early }: LogStage): Promise<void> {
+  await witness.check();
   await witness.demandRetention();
   const isPacked = await world.until(10_000, async () => (await catalog()).tailBytes === 0);
   demand(isPacked, 'never-packed', () => 'records are still in memory');
@@ -97,7 +97,7 @@ export async function namedLogs(world: World): Promise<void> {
     await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
     await witness.demandWrites(random.integer(30, 150) * KIBIBYTE, PROGRESS);
   }
-  await judge(stage);
+  await check(stage);
 }
 
 /** Every scribe is replaced and gone at once. Then the packs rot, and one good copy of each remains. */
@@ -117,10 +117,10 @@ export async function lostPacks(world: World): Promise<void> {
   // A scribe reads all its packs when it starts.
   for (const scribe of cluster.scribes) cluster.kill(scribe);
   const stillCorrupt = rotPacks(stage);
-  await witness.judge();
+  await witness.check();
   const isRepaired = await world.until(60_000, () => stillCorrupt().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${stillCorrupt()} after a minute`);
-  await judge(stage);
+  await check(stage);
 }
 
 const keptOn = (cluster: Cluster, scribe: Scribe) =>
@@ -136,7 +136,7 @@ export async function bodies(world: World): Promise<void> {
     await witness.demandWrites(random.integer(100, 600) * KIBIBYTE, PROGRESS);
   }
   await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => cluster.kill(old));
-  await witness.judge();
+  await witness.check();
   await witness.demandRetention();
   await demandSpaceBack(world, cluster, witness);
 }

@@ -108,7 +108,7 @@ export class LogWitness {
   }
 
   /** The promise. All workers are replaced, so only the scribes have the records. Each that is kept must be read. */
-  async judge(): Promise<void> {
+  async check(): Promise<void> {
     await this.rest();
     for (const worker of this.#cluster.workers) this.#cluster.kill(worker);
     this.#cluster.startAll();

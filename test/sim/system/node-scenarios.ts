@@ -112,7 +112,7 @@ export async function wipedNode(world: World): Promise<void> {
   for (const node of [b, c]) cluster.startWorker(node);
   await world.sleep(8000);
   await cluster.complete();
-  await witness.judge();
+  await witness.check();
 
   // A wiped node that is started without its peers, while they are down, cannot know of them.
   for (const node of [b, c]) cluster.kill(node);
@@ -130,7 +130,7 @@ export async function wipedNode(world: World): Promise<void> {
   demand(cluster.serversOf(a)?.worker === null, 'second-cluster-serves', () => `${a.name} has started its worker`);
   cluster.wipe(a);
   await cluster.complete();
-  await witness.judge();
+  await witness.check();
 }
 
 /** A cluster of one moves and grows to three. Blank nodes wait for it, and copies of its directory are refused. */
@@ -169,7 +169,7 @@ export async function grownNode(world: World): Promise<void> {
   await cluster.demandFailure([a], 'WRONG_IDENTITY', 'copy-votes');
   cluster.wipe(a);
   await cluster.complete();
-  await witness.judge();
+  await witness.check();
 }
 
 /** A cluster of one grows while the lists of peers lag behind, or run ahead. Each is reported, and no member is pushed out. */
@@ -215,5 +215,5 @@ export async function mislistedNode(world: World): Promise<void> {
   demand(await world.until(30_000, waits), 'mistake-unnoticed', () => `${cluster.serversOf(c)?.whyNotReady()}`);
   cluster.kill(c);
   await witness.demandWrites(5, PROGRESS);
-  await witness.judge();
+  await witness.check();
 }

@@ -1,5 +1,5 @@
 /** A cluster with named logs and an archive is lost. The new one must have each record of which any copy was left. */
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
@@ -17,7 +17,7 @@ interface Site extends Scene {
   /** Resolves when so many more records are acknowledged. */
   write(records: number): Promise<void>;
   /** Starts the new cluster. It must have all records, and take more. */
-  judge(): Promise<void>;
+  check(): Promise<void>;
 }
 
 async function begin(world: World): Promise<Site> {
@@ -48,7 +48,7 @@ async function begin(world: World): Promise<Site> {
     for (const [at, bytes] of found.entries())
       demand(recordOf(at + 1).equals(bytes), 'record-changed', () => `record ${at + 1}`);
   }
-  async function judge(): Promise<void> {
+  async function check(): Promise<void> {
     const { objects } = world.bucket;
     for (const key of objects.keys()) if (!key.startsWith(scene.cluster.file.clusterId)) objects.delete(key);
     scene.cluster.startAll();
@@ -58,11 +58,11 @@ async function begin(world: World): Promise<Site> {
     await untilArchived(scene);
     await read();
   }
-  return { ...scene, write, judge };
+  return { ...scene, write, check };
 }
 
 async function untilArchived({ world, cluster }: Scene): Promise<void> {
-  const progress = () => archiveFigures(leaderOf(cluster))?.progress;
+  const progress = () => archiveStats(leaderOf(cluster))?.progress;
   demand(await world.until(60_000, () => progress()?.lagMillis === 0), 'archive-stalls', () =>
     JSON.stringify(progress()),
   );
@@ -110,7 +110,7 @@ export async function survivorAhead(world: World): Promise<void> {
     killAll(site);
   });
   const { archive, packs } = await recoverFrom(site, survivor, random.pick([undefined, 1.5 * SMALL_DISK_BYTES]));
-  await site.judge();
+  await site.check();
   demand(packs.lost === 0, 'record-lost', () => `the plan calls ${packs.lost} packs lost`);
   demand((archive?.packs ?? 0) > 0, PROGRESS, () => 'the survivor had all packs');
 }
@@ -131,7 +131,7 @@ export async function survivorBehind(world: World): Promise<void> {
   await untilArchived(site);
   killAll(site);
   const { packs } = await recoverFrom(site, survivor);
-  await site.judge();
+  await site.check();
   demand(packs.lost === 0, 'record-lost', () => `the plan calls ${packs.lost} packs lost`);
 }
 
@@ -142,5 +142,5 @@ export async function coldExport(world: World): Promise<void> {
   demand(await world.until(30_000, () => snapshot(site)), PROGRESS, () => 'no snapshot');
   await exportSnapshot(site);
   await restoreExport(site);
-  await site.judge();
+  await site.check();
 }

@@ -68,7 +68,7 @@ export async function nodeUpgrade(world: World): Promise<void> {
       startOn(stage, worker, nodeMajor);
       await witness.demandWrites(5, PROGRESS, 20_000);
     }
-  await witness.judge();
+  await witness.check();
 }
 
 /** The only worker is killed, and comes back on another version. */
@@ -98,7 +98,7 @@ export async function divergedReplay(world: World): Promise<void> {
   await readError(stage);
   await cluster.stop(worker);
   startOn(stage, worker, 24);
-  await witness.judge();
+  await witness.check();
 
   // The other one gives them up, once and for all state hashes.
   witness.write();
@@ -106,7 +106,7 @@ export async function divergedReplay(world: World): Promise<void> {
   witness.told.length = 0;
   witness.write();
   await witness.demandWrites(5, PROGRESS, 20_000);
-  await witness.judge();
+  await witness.check();
 
   // No state hash covers this command, and only the snapshot says which version has answered it.
   await cluster.stop(worker);
@@ -147,7 +147,7 @@ export async function uncheckedTail(world: World): Promise<void> {
   await world.sleep(5000);
   const error = await readError(stage);
   demand(error === null, 'state-not-rebuilt', () => `a snapshot has every command, but a read gets ${error}`);
-  await witness.judge();
+  await witness.check();
 }
 
 /** The states differ, and no state hash shows it. The new version is in the zone that should lead. */
@@ -207,7 +207,7 @@ export async function restoredReplay(world: World): Promise<void> {
   const error = await readError(stage);
   demand(error?.code === 'HALTED', 'silent-divergence', () => `a read gets ${error ?? 'an answer'}`);
   world.nodeMajors.delete(worker.name);
-  await witness.judge();
+  await witness.check();
 }
 
 /** `upgrade-code --replay` to code that has the same digest now, and had another at the earlier state hashes. */
@@ -220,5 +220,5 @@ export async function replayedCodeUpgrade(world: World): Promise<void> {
   const outcome = await upgradeMachine(cluster.contacts, pathname, true).catch(String);
   demand(typeof outcome !== 'string', PROGRESS, () => `${outcome}`);
   await witness.demandWrites(5, PROGRESS);
-  await witness.judge();
+  await witness.check();
 }

@@ -41,7 +41,7 @@ export async function lateSkip(world: World): Promise<void> {
     });
     await Promise.all(calls);
   }
-  await witness.judge();
+  await witness.check();
 }
 
 /**
@@ -69,7 +69,7 @@ export async function missedCodeUpgrade(world: World): Promise<void> {
   await witness.demandWrites(5, PROGRESS);
   const ending = () => world.trace.find((line) => line.includes('gives up'));
   demand(ending() === undefined, 'worker-gives-up', () => `${ending()}`);
-  await witness.judge();
+  await witness.check();
 
   // A worker that really has another machine must still say so and end.
   world.files.write('/simulated/other.js', sourceOf({ ...portable, name: 'other' }));
@@ -98,7 +98,7 @@ export async function reusedAddress(world: World): Promise<void> {
   }
   const toItself = world.trace.find((line) => line.includes('a link to oneself'));
   demand(toItself === undefined, 'dials-in-vain', () => `${toItself}`);
-  await witness.judge();
+  await witness.check();
 }
 
 /** Clients know only the addresses of the scribes, whose ports the workers share. */
@@ -114,7 +114,7 @@ export async function sharedPorts(world: World): Promise<void> {
   world.network.part('afar', cluster.workers.find(({ node }) => node?.status().role === 'leader')!.name);
   const client = await cluster.connect('afar');
   demand(await world.until(20_000, () => witness.propose(client)), PROGRESS, () => 'nobody relays to the leader');
-  await witness.judge();
+  await witness.check();
 }
 
 export const RESTART_MUTANTS: readonly SystemMutant[] = [

@@ -124,7 +124,7 @@ async function packs(world: World): Promise<void> {
   demand((await write()) === null, 'no-way-out', () => 'no pack is taken after all were deleted');
   store.close();
   await witness.demandWrites(5, PROGRESS);
-  await witness.judge();
+  await witness.check();
 }
 
 /** Crashes, pauses, cut links and power failures, also during snapshots. */
@@ -136,7 +136,7 @@ async function crashes(world: World): Promise<void> {
     await disturb(stage);
   }
   await stage.witness.demandWrites(5, PROGRESS);
-  await stage.witness.judge();
+  await stage.witness.check();
   const isHealthy = await world.until(30_000, async () => (await stage.cluster.alarms()).length === 0);
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
 }
@@ -157,7 +157,7 @@ async function lossy(world: World): Promise<void> {
     cluster.startAll();
     await world.sleep(6000);
   }
-  await witness.judge();
+  await witness.check();
   demand(isTold, 'healthy-while-snapshots-fail', () => 'status does not find them failing');
 }
 
@@ -190,7 +190,7 @@ async function deploys(world: World): Promise<void> {
     if (random.chance(0.3)) await disturb(stage);
     if (way === 'flawed') cluster.image = before;
   }
-  await witness.judge();
+  await witness.check();
 }
 
 /** M07: a server or the power fails just when the first worker has obeyed the order to run other code. */
@@ -209,7 +209,7 @@ async function codeUpgrades(world: World): Promise<void> {
     const answer = witness.told.at(-1)?.answer ?? '';
     demand(answer.includes(`,${version} `), 'answer-of-other-code', () => `"${answer}" after version ${version}`);
   }
-  await witness.judge();
+  await witness.check();
 }
 
 /**
@@ -228,7 +228,7 @@ async function missingCode(world: World): Promise<void> {
   await witness.demandWrites(1, 'served-by-nobody', 12_000);
   const areReady = await world.until(60_000, () => cluster.workers.every(({ node }) => node?.whyNotReady() === null));
   demand(areReady, 'stopped-with-code', () => `${cluster.workers.map(({ node }) => node?.whyNotReady())}`);
-  await witness.judge();
+  await witness.check();
 }
 
 /** M06 R33: commands end every thread that applies them. An operator has the entry skipped that the workers name. */
@@ -254,7 +254,7 @@ async function poison(world: World): Promise<void> {
     demand(isOver, 'stopped-after-skip', () => `${world.trace.at(-1)}`);
     if (random.chance(0.5)) await snapshot(stage);
   }
-  await witness.judge();
+  await witness.check();
   // A thread refuses entries after a gap, so only the log of its worker shows that it was given some.
   const gap = world.trace.find((line) => line.includes('the state machine expects index'));
   demand(gap === undefined, 'apply-order', () => `${gap}`);
@@ -273,7 +273,7 @@ async function rot(world: World): Promise<void> {
   // Workers with other code need the bundle from the scribes too.
   cluster.image = { ...cluster.image, version: random.integer(1, 3) };
   cluster.startAll();
-  await witness.judge();
+  await witness.check();
   const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(([, { isCorrupt }]) => isCorrupt));
   const isRepaired = await world.until(60_000, () => damaged().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${damaged().map(({ name }) => name)} after a minute`);
@@ -291,7 +291,7 @@ async function lostObjects(world: World): Promise<void> {
   world.note('fault: all snapshots rot');
   await world.sleep(6000);
   demand(await snapshot(stage), 'no-new-snapshot', () => 'the workers have the state');
-  await witness.judge();
+  await witness.check();
 }
 
 /** A worker that does not lead stands still. Snapshots do not wait for it. */
@@ -301,7 +301,7 @@ async function pausedWorker(world: World): Promise<void> {
   await witness.demandWrites(random.integer(20, ROUND), PROGRESS);
   cluster.workers.find(({ node }) => node?.status().role !== 'leader')?.process?.pause();
   await Promise.all([witness.demandWrites(ROUND, 'sick-member-hinders', 8000), dropLog(stage)]);
-  await witness.judge();
+  await witness.check();
 }
 
 /** All kinds of faults, one upon the other. Only the promise is judged. */
@@ -332,7 +332,7 @@ async function mixed(world: World): Promise<void> {
   }
   cure();
   await witness.demandWrites(5, PROGRESS);
-  await witness.judge();
+  await witness.check();
 }
 
 /** A program copies the commands. It is slow at times, and begins again where it was, a little behind the tail. */
@@ -375,7 +375,7 @@ async function feed(world: World): Promise<void> {
   }
   await witness.rest();
   await copy(false, -1);
-  const applied = (await witness.judge()).map(([command]) => command);
+  const applied = (await witness.check()).map(([command]) => command);
   demand(`${copied}` === `${applied}`, 'feed-has-gap', () => `${copied.length} copied, ${applied.length} applied`);
 }
 
@@ -394,7 +394,7 @@ async function sick(world: World): Promise<void> {
   // The scribe that was sick must catch up, since it is now needed for a quorum.
   cluster.kill(random.pick(cluster.scribes.filter((one) => one !== scribe)));
   await witness.demandWrites(5, PROGRESS);
-  await witness.judge();
+  await witness.check();
 }
 
 /**
@@ -416,7 +416,7 @@ async function straggler(world: World): Promise<void> {
   await writeBounded();
   scribe!.process?.pause();
   await writeBounded();
-  await witness.judge();
+  await witness.check();
 }
 
 /** The disks are too small for the log that is allowed. They must keep room for the snapshots that free them. */
@@ -429,7 +429,7 @@ async function smallDisks(world: World): Promise<void> {
   for (const worker of cluster.workers) cluster.kill(worker);
   cluster.startAll();
   await witness.demandWrites((50 * MEBIBYTE) / witness.commandBytes, 'no-way-out', 120_000);
-  await witness.judge();
+  await witness.check();
 }
 
 /** The cluster is replaced by one that begins with a backup, at the same addresses. */
@@ -446,7 +446,7 @@ async function restore(world: World): Promise<void> {
   await witness.rest();
   await restoreExport(stage);
   if (random.chance(0.5)) cluster.image = { ...cluster.image, version: 2 };
-  await witness.judge(backedUp);
+  await witness.check(backedUp);
   const lastIndex = Math.max(...witness.told.map(({ index }) => index));
   const { index } = await (await cluster.connect('new')).propose(commandOf(0));
   demand(index > lastIndex, 'another-history', () => `index ${index} was given out before the restore`);
@@ -478,7 +478,7 @@ async function members(world: World): Promise<void> {
   await witness.demandWrites(5, PROGRESS);
   demand(await snapshot(stage), 'no-new-snapshot', () => 'all scribes are replaced');
   cluster.image = { ...cluster.image, version: 5 };
-  await witness.judge();
+  await witness.check();
 }
 
 export const SCENARIOS = {

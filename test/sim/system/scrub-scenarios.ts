@@ -1,9 +1,9 @@
 /** A store loses, cuts, damages and forbids. The archive is judged by what the store holds, and the scribes by their disks. */
 
-import { logsFigures } from '../../../src/apps/logs/server/status.ts';
+import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
 import { isFault, orFault } from '../../../src/ops/archive/reading.ts';
-import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
+import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
@@ -26,7 +26,7 @@ const succeeds = (call: Promise<unknown>): Promise<boolean> =>
 
 function toolsOf({ world, cluster }: Scene) {
   const archive = new Archive(world.bucket.direct, cluster.file.clusterId);
-  const progress = () => archiveFigures(leaderOf(cluster))?.progress;
+  const progress = () => archiveStats(leaderOf(cluster))?.progress;
   const soon = async (invariant: string, what: string, holds: () => boolean | Promise<boolean>): Promise<void> => {
     demand(await world.until(60_000, holds, 1000), invariant, () => `not so: ${what}; ${JSON.stringify(progress())}`);
     world.note(what);
@@ -151,7 +151,7 @@ export async function tiering(world: World): Promise<void> {
     await soon('archive-stalls', 'the snapshot is archived', isArchived);
   }
   await soon('no-way-out', 'the archive is off', turnOff);
-  await soon('no-way-out', 'the status shows no cold bytes', () => !logsFigures(leaderOf(cluster))?.storage?.coldBytes);
+  await soon('no-way-out', 'the status shows no cold bytes', () => !logsStats(leaderOf(cluster))?.storage?.coldBytes);
   demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
   bucket.objects.clear();
   await stage.read();

@@ -71,7 +71,7 @@ export class Witness {
    * The promise. All workers are replaced, so only the scribes have the state. What the new ones rebuild must explain every
    * answer in `told`, with the version of the code that gave it.
    */
-  async judge(told: readonly Told[] = this.told): Promise<readonly Line[]> {
+  async check(told: readonly Told[] = this.told): Promise<readonly Line[]> {
     const cluster = this.#cluster;
     await this.rest();
     for (const worker of cluster.workers) cluster.kill(worker);

@@ -97,7 +97,7 @@ async function loseZone(stage: Stage, zone: string): Promise<void> {
     [...cluster.scribes, ...cluster.workers].filter((server) => zoneOf(server) === zone),
   );
   await witness.demandWrites(10, 'zone-loss-stops-service', 30_000);
-  await witness.judge();
+  await witness.check();
 }
 
 /** The leader moves into its zone and stays there, whatever the workers prefer. Then any zone is lost. */
@@ -253,5 +253,5 @@ export async function nearReads(world: World): Promise<void> {
   await read(10);
   await client.close();
   world.network.heal();
-  await witness.judge();
+  await witness.check();
 }

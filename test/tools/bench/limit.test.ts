@@ -12,7 +12,7 @@ const withScribes = (...changes: Partial<ScribeHardware>[]): Hardware => ({
 });
 
 /** A call takes 6 ms. `changes`: by the id of a process; null if it does not answer. */
-function judge(changes: Record<string, Partial<Utilization> | null>, hardware = HARDWARE) {
+function limitWith(changes: Record<string, Partial<Utilization> | null>, hardware = HARDWARE) {
   const step = madeUpStep({ outstanding: 6, millis: [6], callsPerSecond: 1000 });
   const utilization = step.utilization.flatMap((it) => (changes[it.id] === null ? [] : { ...it, ...changes[it.id] }));
   return limitOf({ ...step, utilization }, hardware);
@@ -37,30 +37,30 @@ test('a scribe is the limit only if no quorum does without it', () => {
     [crowded, 'processors'],
     [thread('fast path', 0.95), 'scribes'],
   ] as const) {
-    assert.equal(judge({ c: starved }).kind, 'unknown');
-    assert.equal(judge({ b: starved, c: starved }).kind, kind);
-    assert.equal(judge({ b: null, c: starved }).kind, kind);
+    assert.equal(limitWith({ c: starved }).kind, 'unknown');
+    assert.equal(limitWith({ b: starved, c: starved }).kind, kind);
+    assert.equal(limitWith({ b: null, c: starved }).kind, kind);
   }
 });
 
 test('disks that only seem slow, because the processors are full, are not blamed', () => {
-  assert.equal(judge({ b: { ...slow, ...crowded }, c: { ...slow, ...crowded } }).kind, 'processors');
+  assert.equal(limitWith({ b: { ...slow, ...crowded }, c: { ...slow, ...crowded } }).kind, 'processors');
 });
 
 test('a thread with a core to itself is the limit, however full the others are, unless calls do not pass it', () => {
-  assert.equal(judge({ w1: { ...crowded, ...thread('state machine', 0.9) } }).kind, 'machine');
-  assert.equal(judge({ w1: thread('state copy', 1) }).kind, 'unknown');
+  assert.equal(limitWith({ w1: { ...crowded, ...thread('state machine', 0.9) } }).kind, 'machine');
+  assert.equal(limitWith({ w1: thread('state copy', 1) }).kind, 'unknown');
 });
 
 test('figures that point two ways name nothing, nor do those of a leader that has changed', () => {
-  assert.match(judge({ b: slow, c: slow, load: thread('event loop', 1) }).what, /^cannot be told: .*generator.*disks/);
-  assert.match(judge({ b: slow, c: slow, w1: null }).what, /^cannot be told: the lead has moved/);
+  assert.match(limitWith({ b: slow, c: slow, load: thread('event loop', 1) }).what, /^cannot be told: .*generator.*disks/);
+  assert.match(limitWith({ b: slow, c: slow, w1: null }).what, /^cannot be told: the lead has moved/);
 });
 
 test('a bandwidth is the limit only if it was measured truly', () => {
   const kindWith = (bytesPerSecond: number, isLowerBound: boolean): string => {
     const narrow = { link: { ...LINK, bytesPerSecond, isLowerBound } };
-    return judge({}, withScribes({}, narrow, narrow)).kind;
+    return limitWith({}, withScribes({}, narrow, narrow)).kind;
   };
   assert.deepEqual(
     [kindWith(3e5, false), kindWith(3e5, true), kindWith(3e4, false)],
@@ -69,10 +69,10 @@ test('a bandwidth is the limit only if it was measured truly', () => {
 });
 
 test('nearer hosts are advised only if there are several', () => {
-  assert.match(judge({}, withScribes({}, far, far)).remedy, /nearer/);
+  assert.match(limitWith({}, withScribes({}, far, far)).remedy, /nearer/);
   const here = { ...far, host: 'vm1' };
   assert.doesNotMatch(
-    judge({}, { ...withScribes({}, here, here), hosts: HARDWARE.hosts.slice(0, 1) }).remedy,
+    limitWith({}, { ...withScribes({}, here, here), hosts: HARDWARE.hosts.slice(0, 1) }).remedy,
     /nearer/,
   );
 });
@@ -94,17 +94,17 @@ test('if only a few calls miss the p99, a busy thread is blamed only near its pe
 test('in a node, the leader is not blamed for the thread of its scribe, nor a scribe for that of its follower', () => {
   const writing = thread('fast path', 0.95);
   const applying = thread('state machine', 0.95);
-  assert.equal(judge({ w1: writing, a: writing }).kind, 'unknown');
-  assert.equal(judge({ b: applying, c: applying }).kind, 'unknown');
+  assert.equal(limitWith({ w1: writing, a: writing }).kind, 'unknown');
+  assert.equal(limitWith({ b: applying, c: applying }).kind, 'unknown');
 });
 
 test('a scribe that has gone away hides no full bandwidth', () => {
   assert.equal(
-    judge({ b: null }, withScribes({}, {}, { link: { ...LINK, bytesPerSecond: 3e5 } })).kind,
+    limitWith({ b: null }, withScribes({}, {}, { link: { ...LINK, bytesPerSecond: 3e5 } })).kind,
     'link-bandwidth',
   );
   const shared = { host: 'vm1', disk: { ...DISK, bytesPerSecond: 9e6 } };
-  assert.equal(judge({ a: slow, b: null, c: slow }, withScribes(shared, shared, shared)).kind, 'disk-bandwidth');
+  assert.equal(limitWith({ a: slow, b: null, c: slow }, withScribes(shared, shared, shared)).kind, 'disk-bandwidth');
 });
 
 test('a load whose calls fail has no limit in the hardware', () => {
@@ -115,5 +115,5 @@ test('a load whose calls fail has no limit in the hardware', () => {
 });
 
 test('a leader that holds writes back for a snapshot is not blamed for its thread', () => {
-  assert.equal(judge({ w1: { throttled: 0.5, ...thread('event loop', 0.9) } }).kind, 'snapshots');
+  assert.equal(limitWith({ w1: { throttled: 0.5, ...thread('event loop', 0.9) } }).kind, 'snapshots');
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { figuresTable, ratiosOf } from '../../../src/tools/bench/run-table.ts';
+import { statsTable, ratiosOf } from '../../../src/tools/bench/run-table.ts';
 import { openOther } from '../../../src/tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -38,7 +38,7 @@ test('each store stands below the load that it shares, with a ratio', async () =
   const other = madeUpStep({ ...many, callsPerSecond: 100 });
   const run = { ...(await madeUpRun(one, many)), others: [{ ...other, load: { ...other.load, mode: 'lmdb' } }] };
   assert.deepEqual(
-    figuresTable(run).rows.map(([name]) => name),
+    statsTable(run).rows.map(([name]) => name),
     ['1 at a time', '64 at once', '  lmdb'],
   );
   assert.deepEqual(ratiosOf(run), ['64 at once: writes/s are 3.00 × lmdb']);

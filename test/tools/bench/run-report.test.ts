@@ -63,9 +63,9 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
         ['1 at a time', '512 at once', 'the disk alone'],
       ],
     );
-    const figure = page.locator('td.number').first();
+    const numberCell = page.locator('td.number').first();
     assert.equal(
-      await figure.evaluate((cell) => cell.ownerDocument.defaultView.getComputedStyle(cell).textAlign),
+      await numberCell.evaluate((cell) => cell.ownerDocument.defaultView.getComputedStyle(cell).textAlign),
       'right',
     );
     for (const { name, count } of charts.flat()) assert.ok(count > 100, `${name} has ${count} pixels`);

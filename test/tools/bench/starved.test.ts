@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, type TestContext, test } from 'node:test';
-import { warningsOf } from '../../../src/tools/bench/findings.ts';
+import { warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { Limit } from '../../../src/tools/bench/limit.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
 import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isNumberColumn, unbroken } from '../../../src/ops/web/browser/data.ts';
-import { tilesOf } from '../../../src/tools/bench/findings.ts';
+import { tilesOf } from '../../../src/tools/bench/summary.ts';
 import { loadCurves } from '../../../src/tools/bench/load-curves.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
 import { madeUpRun } from './made-up-run.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadMachine } from '../../../src/tools/machine/calls.ts';
 import { costTable, measureCommands, refusalsOf } from '../../../src/tools/machine/costs.ts';
-import { type Answered, ReplayJudge } from '../../../src/tools/stress/machine/judge.ts';
+import { type Answered, ReplayChecker } from '../../../src/tools/stress/machine/checker.ts';
 import { load, moduleWith, stressOn } from './runs.ts';
 
 const OF_BYTES = `export default () => {
@@ -47,22 +47,22 @@ test('a machine of bytes: consent is needed, and a broken invariant and a reply 
 
 test('a call that is lost, applied twice, or applied though it was said not to be', () => {
   const at = (index: number, command = 'a'): Answered => ({ index, command, ending: 'returned', answer: '', text: '' });
-  const afterOne = (): ReplayJudge => {
-    const judge = new ReplayJudge();
-    judge.allow('a', 1);
-    judge.acknowledged(at(5));
-    judge.replayed(at(5), true);
-    return judge;
+  const afterOne = (): ReplayChecker => {
+    const checker = new ReplayChecker();
+    checker.allow('a', 1);
+    checker.acknowledged(at(5));
+    checker.replayed(at(5), true);
+    return checker;
   };
   assert.equal(afterOne().counts.replies, 1);
   for (const index of [4, 5]) assert.throws(() => afterOne().acknowledged(at(index)), /it is lost/);
   assert.throws(() => afterOne().replayed(at(6), true), /more often/);
   assert.throws(() => afterOne().allow('a', -1), /more often/);
-  const judge = afterOne();
-  judge.acknowledged({ ...at(6, 'too large'), ending: 'failed', answer: null });
-  judge.replayed(at(6, 'too large'), true);
-  judge.acknowledged({ ...at(7, 'b'), answer: null });
-  assert.throws(() => judge.replayed(at(7, 'c'), true), /it is lost/);
+  const checker = afterOne();
+  checker.acknowledged({ ...at(6, 'too large'), ending: 'failed', answer: null });
+  checker.replayed(at(6, 'too large'), true);
+  checker.acknowledged({ ...at(7, 'b'), answer: null });
+  assert.throws(() => checker.replayed(at(7, 'c'), true), /it is lost/);
 });
 
 test('each cost is that of its command, and a refusal has none', async () => {

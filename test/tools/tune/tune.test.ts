@@ -8,7 +8,7 @@ import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
-import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
+import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import {
   chooseLoad,
@@ -20,7 +20,7 @@ import {
 } from '../../../src/tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../src/tools/tune/page.ts';
 import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
-import { judge, loadsFor, type Tunable, type TuneReport, Tuning } from '../../../src/tools/tune/tune.ts';
+import { verdictOf, loadsFor, type Tunable, type TuneReport, Tuning } from '../../../src/tools/tune/tune.ts';
 import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/words.ts';
 
 /** A load whose percentiles are all `millis`, but the median, which is half of it. */
@@ -101,12 +101,12 @@ describe('tune', () => {
   test('says that defaults are behind only if that is clear', () => {
     const times = (count: number, ratios: readonly number[]): number[] =>
       Array.from({ length: count }, (_, at) => ratios[at % ratios.length]!);
-    assert.equal(judge(times(12, [1.2, 1.1, 1.3])).kind, 'behind');
-    assert.equal(judge(times(12, [1.02, 0.99, 1.04])).kind, 'level');
-    assert.equal(judge(times(12, [0.8, 0.9])).kind, 'level');
-    assert.equal(judge(times(12, [0.7, 1.5, 1.1])).kind, 'unsure');
-    assert.equal(judge([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds prove nothing');
-    assert.equal(judge([]).kind, 'unsure');
+    assert.equal(verdictOf(times(12, [1.2, 1.1, 1.3])).kind, 'behind');
+    assert.equal(verdictOf(times(12, [1.02, 0.99, 1.04])).kind, 'level');
+    assert.equal(verdictOf(times(12, [0.8, 0.9])).kind, 'level');
+    assert.equal(verdictOf(times(12, [0.7, 1.5, 1.1])).kind, 'unsure');
+    assert.equal(verdictOf([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds prove nothing');
+    assert.equal(verdictOf([]).kind, 'unsure');
   });
 });
 
@@ -186,14 +186,14 @@ test('terminal, page, code and settings file say one thing about the settings, w
   };
   const kinds = Object.keys(claims) as (keyof typeof claims)[];
   for (const kind of kinds) {
-    const isJudged = kind === 'unsure' || kind === 'level' || kind === 'behind';
-    const verdict = { kind: isJudged ? kind : 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
+    const isVerdict = kind === 'unsure' || kind === 'level' || kind === 'behind';
+    const verdict = { kind: isVerdict ? kind : 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
     const report: TuneReport = {
       ...measured,
       isComplete: true,
       spread: 0,
       abRun: kind === 'unmeasured' ? null : { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict },
-      applied: isJudged || kind === 'unmeasured' ? null : { kind, ratio: kind === 'worse' ? 0.8 : 1.2 },
+      applied: isVerdict || kind === 'unmeasured' ? null : { kind, ratio: kind === 'worse' ? 0.8 : 1.2 },
     };
     const isAdvised = kind === 'behind' || kind === 'kept';
     const page = pageOfTuning(report);

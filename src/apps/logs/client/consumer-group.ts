@@ -13,7 +13,7 @@ import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,
   fitsDeadLetter,
-  GROUP_FIGURES,
+  GROUP_STATS,
   GROUP_LETTERS,
   GROUP_OPERATION,
   GROUP_STATUS_QUERY,
@@ -278,7 +278,7 @@ export class ConsumerGroup<Value = Uint8Array> {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<GroupStatus | null> {
-    return GROUP_FIGURES.decode(
+    return GROUP_STATS.decode(
       await this.#access.read(GROUP_STATUS_QUERY.encode({ log: this.#log, group: this.name })),
     );
   }

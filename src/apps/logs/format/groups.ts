@@ -208,15 +208,15 @@ export interface GroupStatus {
   readonly deadLetters: number;
 }
 
-const FIGURES = { floor: u64, lag: u64, pending: u64, trimmed: u64, refused: u64, deadLetters: u64 };
+const STATS_FIELDS = { floor: u64, lag: u64, pending: u64, trimmed: u64, refused: u64, deadLetters: u64 };
 
 export const GROUP_STATUS_QUERY = tagged(GROUP_QUERY.status, struct(BY_NAME));
 /** Null if there is no such group. */
-export const GROUP_FIGURES: codec.Codec<GroupStatus | null> = trailing(struct(FIGURES), null);
+export const GROUP_STATS: codec.Codec<GroupStatus | null> = trailing(struct(STATS_FIELDS), null);
 
 /** Answers a query that is only its kind, with the number of all groups and the status of some. */
 export const LAGGING = struct({
   count: u32,
-  lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...FIGURES })),
+  lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...STATS_FIELDS })),
 });
 export type Lagging = codec.ValueOf<typeof LAGGING>;

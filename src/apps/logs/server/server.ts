@@ -30,7 +30,7 @@ import { ChangeNotifier } from './change-notifier.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
-import { groupSummary, LogSummary, storageFigures } from './summary.ts';
+import { groupSummary, LogSummary, storageStats } from './summary.ts';
 import { Packer } from './tiers/packer.ts';
 import { bodyPackBytesOf } from './tiers/packing.ts';
 import { Waiters } from './waiters.ts';
@@ -73,7 +73,7 @@ export class LogServer implements BuiltInService {
     this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
       host.readApplied,
-      [groupSummary(host.readApplied), () => storageFigures(host)],
+      [groupSummary(host.readApplied), () => storageStats(host)],
       host.alarms,
     );
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
@@ -81,14 +81,14 @@ export class LogServer implements BuiltInService {
   }
 
   checkAlarms(): void {
-    updateLogsAlarms(this.#host.alarms, this.#figures, this.#host.isLeader());
+    updateLogsAlarms(this.#host.alarms, this.#stats, this.#host.isLeader());
   }
 
   status(): ServiceStatus {
-    return logsStatus(this.#figures);
+    return logsStatus(this.#stats);
   }
 
-  get #figures(): LogsStatus {
+  get #stats(): LogsStatus {
     const packingError = this.#packer.error;
     const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== null && { packingError }) };
     return { ...this.#summary.status, ...own };

@@ -4,7 +4,7 @@ import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatCounted } from '../../../base/format.ts';
 import {
   counter,
-  figuresOf,
+  statsOf,
   gauge,
   type MetricSample,
   type ServiceMetric,
@@ -16,7 +16,7 @@ import {
 import type { GroupStatus } from '../format/groups.ts';
 
 /** One named log in a `LogsStatus`. */
-export interface LogFigures {
+export interface LogStats {
   /** The log's name. */
   readonly name: string;
   /** Records that it holds now. */
@@ -28,7 +28,7 @@ export interface LogFigures {
 }
 
 /** One consumer group in a `LogsStatus`. */
-export interface GroupFigures extends GroupStatus {
+export interface GroupStats extends GroupStatus {
   /** The name of the log that the group reads. */
   readonly log: string;
   /** The group's name within that log. */
@@ -54,15 +54,15 @@ export interface LogsStatus {
   /** Set while a restore holds expiry and timers. It is never out of date. */
   readonly isHeld?: boolean;
   /** Up to ten logs, the largest first. */
-  readonly largest: readonly LogFigures[];
+  readonly largest: readonly LogStats[];
   /** Up to ten logs, the busiest first. Among very many busy logs, they come from a sample. */
-  readonly busiest: readonly LogFigures[];
+  readonly busiest: readonly LogStats[];
   /** If there are consumer groups: up to 20 of them, first those that trimming has stopped, then by lag. */
-  readonly groups?: { readonly count: number; readonly lagging: readonly GroupFigures[] } | undefined;
+  readonly groups?: { readonly count: number; readonly lagging: readonly GroupStats[] } | undefined;
 }
 
-export const logsFigures = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
-  figuresOf(status, 'logs');
+export const logsStats = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
+  statsOf(status, 'logs');
 
 const STOPPED_GROUP: AlarmKind = {
   code: 'stopped-group',
@@ -111,14 +111,14 @@ export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolea
 }
 
 /** The names of groups and logs are users' data, so they go into the detail and not into the message. */
-function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupFigures[]): void {
+function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupStats[]): void {
   const message = groups.length === 0 ? null : `${problem} ${formatCounted(groups.length, 'consumer group')}`;
   const names = groups.map(({ name, log }) => `${shortened(name)} of ${shortened(log)}`);
   alarms.update(kind, message, { cause: names.join(', ') });
 }
 
 export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
-  figures: logs,
+  stats: logs,
   lines: [describeLogs(logs), ...describeGroups(logs)],
   tiles: [logsTile(logs)],
   tables: logTables(logs),
@@ -142,7 +142,7 @@ function describeLogs(logs: LogsStatus): string {
   return parts.join('; ');
 }
 
-function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused }: GroupFigures): string {
+function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused }: GroupStats): string {
   const parts = [`lag ${formatCount(lag)}`, `${formatCount(pending)} pending`];
   if (deadLetters > 0) parts.push(`${formatCounted(deadLetters, 'dead letter')} so far`);
   if (refused > 0) parts.push(`${formatCount(refused)} refused by the dead-letter log`);
@@ -173,15 +173,15 @@ const shortened = (name: string): string =>
 const logTable = (
   title: string,
   column: string,
-  logs: readonly LogFigures[],
-  cellOf: (log: LogFigures) => string,
+  logs: readonly LogStats[],
+  cellOf: (log: LogStats) => string,
 ): StatusTable => ({
   title,
   head: ['log', column],
   rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
 });
 
-const groupTable = (groups: readonly GroupFigures[]): StatusTable => ({
+const groupTable = (groups: readonly GroupStats[]): StatusTable => ({
   title: 'Consumer groups that lag most',
   head: ['group', 'lag', 'pending', 'dead letters so far'],
   rows: groups.map(({ log, name, lag, pending, deadLetters, trimmed }) => ({
@@ -201,8 +201,8 @@ const logTables = (logs: LogsStatus): readonly StatusTable[] => [
 ];
 
 export function logsMetrics(logs: LogsStatus, sentPacks: number): readonly ServiceMetric[] {
-  const of = (figure: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
-    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[figure] })) ??
+  const of = (field: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
+    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[field] })) ??
     [];
   return [
     counter(

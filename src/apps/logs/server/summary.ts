@@ -17,7 +17,7 @@ import {
   TOP_LOGS,
 } from '../format/queries.ts';
 import type { Ask, LogHost } from './host.ts';
-import type { LogFigures, LogsStatus } from './status.ts';
+import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
 /** How many calls of `applied` are kept between two refreshes, at most. */
@@ -99,13 +99,13 @@ export class LogSummary {
     pass.bytes += sliceBytes;
     pass.after = last;
     this.#hasPassed ||= last === '';
-    const figures = this.#figuresOf(sizes);
+    const stats = this.#statsOf(sizes);
     this.#status = {
       ...this.#status,
       count,
       bytes: last === '' || !this.#hasPassed ? pass.bytes : this.#status.bytes,
-      largest: topOf(figures, 'bytes'),
-      busiest: topOf(figures, 'recordsPerSecond'),
+      largest: topOf(stats, 'bytes'),
+      busiest: topOf(stats, 'recordsPerSecond'),
     };
     for (const part of this.#parts) {
       const more = await part();
@@ -124,7 +124,7 @@ export class LogSummary {
     return [...new Set([...shown, ...changed.map(([name]) => name)])];
   }
 
-  #figuresOf(sizes: readonly LogSize[]): readonly LogFigures[] {
+  #statsOf(sizes: readonly LogSize[]): readonly LogStats[] {
     const before = this.#measured;
     this.#measured = { at: this.#clock.now(), sizes: new Map(sizes.map((size) => [size.name, size])) };
     const seconds = Math.max(REFRESH_MILLIS, this.#measured.at - before.at) / 1000;
@@ -136,8 +136,8 @@ export class LogSummary {
   }
 }
 
-const topOf = (figures: readonly LogFigures[], by: 'bytes' | 'recordsPerSecond'): readonly LogFigures[] =>
-  figures
+const topOf = (stats: readonly LogStats[], by: 'bytes' | 'recordsPerSecond'): readonly LogStats[] =>
+  stats
     .filter((log) => log[by] > 0)
     .sort((one, other) => other[by] - one[by] || (one.name < other.name ? -1 : 1))
     .slice(0, TOP_LOGS);
@@ -151,7 +151,7 @@ export const groupSummary =
   };
 
 /** Where the records are, for `status`. */
-export async function storageFigures(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
+export async function storageStats(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
   const { tailBytes, packs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
   const bytesThrough = (last: number): number =>
     packs.reduce((sum, { id, bytes }) => sum + (id <= last ? bytes : 0), 0);

@@ -7,7 +7,7 @@ import type { NewRecords } from '../format/body.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,
-  GROUP_FIGURES,
+  GROUP_STATS,
   GROUP_LETTERS,
   GROUP_OPERATION,
   GROUP_QUERY,
@@ -136,7 +136,7 @@ export class Groups {
       case GROUP_QUERY.names:
         return NAMES.encode((this.#byLog.get(log) ?? []).map(({ name }) => name));
       case GROUP_QUERY.status:
-        return GROUP_FIGURES.encode(this.#named(log, GROUP_STATUS_QUERY.decode(query).group)?.status(records) ?? null);
+        return GROUP_STATS.encode(this.#named(log, GROUP_STATUS_QUERY.decode(query).group)?.status(records) ?? null);
       default:
         throw new Error(`the named logs have no query ${kind}`);
     }

@@ -8,7 +8,7 @@ import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
 import { releaseOf } from '../../typed/release/release.ts';
 import type { Sequence, Sources } from './sequence.ts';
-import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
+import type { CheckFailure, Ending, Counterexample, Step } from './steps.ts';
 import { loadSequences, CheckerThread } from './checker-thread.ts';
 
 /** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
@@ -137,8 +137,8 @@ export async function checkMachine<Of extends Machine = Machine>(
     const coverage = new Coverage(sources);
     for (const sequence of drawSequences(sources, length, runs, seed)) {
       const steps = stepsOf(sequence);
-      const { finding, outcomes } = await checker.run({ steps, isExact: false });
-      if (finding !== null) throw await shortest(checker, sequence, finding, seed);
+      const { counterexample, outcomes } = await checker.run({ steps, isExact: false });
+      if (counterexample !== null) throw await shortest(checker, sequence, counterexample, seed);
       for (const [position, step] of steps.entries()) {
         const outcome = outcomes[position];
         if ('name' in step && outcome) coverage.add(step.name, outcome.ending, `${step.text} ${outcome.text}`);
@@ -152,13 +152,13 @@ export async function checkMachine<Of extends Machine = Machine>(
   }
 }
 
-async function shortest(checker: CheckerThread, all: Sequence, first: Finding, seed: number): Promise<MachineCheckError> {
+async function shortest(checker: CheckerThread, all: Sequence, first: Counterexample, seed: number): Promise<MachineCheckError> {
   const { shrink } = await loadSequences();
   let last = first;
   const fails = async (steps: readonly Step[], isExact = false): Promise<boolean> => {
-    const { finding } = await checker.run({ steps, isExact, only: first.kind });
-    if (finding?.kind === first.kind) last = finding;
-    return finding === last;
+    const { counterexample } = await checker.run({ steps, isExact, only: first.kind });
+    if (counterexample?.kind === first.kind) last = counterexample;
+    return counterexample === last;
   };
   const steps = await shrink(all.slice(0, first.position + 1), fails);
   await fails(steps, true);

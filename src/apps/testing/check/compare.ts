@@ -1,7 +1,7 @@
 /** Runs the same steps on instances that are treated as differently as workers are, and finds which treatment matters. */
 import { becomeHost } from './host.ts';
 import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
-import type { CheckFailure, Finding, Step, Verdict } from './steps.ts';
+import type { CheckFailure, Counterexample, Step, Verdict } from './steps.ts';
 
 interface Treatment {
   /** Has clock and chance of another host. */
@@ -39,15 +39,15 @@ const SUSPECTS: readonly Suspect[] = [
 interface Trace {
   /** Of the initial state, and then of each step; null for a query that was missed. */
   readonly seen: readonly (Observation | null)[];
-  readonly misuse: Finding | null;
+  readonly misuse: Counterexample | null;
 }
 
 /** With `only`, just the treatment that shows this kind of fault is tried. */
 export async function compare(steps: readonly Step[], load: Loader, only?: CheckFailure): Promise<Verdict> {
   const reference = await play(steps, load, {});
   const outcomes = reference.seen.slice(1).map((one) => one?.outcome ?? null);
-  if (reference.misuse !== null) return { finding: reference.misuse, outcomes };
-  const differs = async ({ treatment, kind, other }: Suspect, length = steps.length): Promise<Finding | null> => {
+  if (reference.misuse !== null) return { counterexample: reference.misuse, outcomes };
+  const differs = async ({ treatment, kind, other }: Suspect, length = steps.length): Promise<Counterexample | null> => {
     const { seen, misuse } = await play(steps.slice(0, length), load, treatment);
     for (const [position, one] of seen.entries()) {
       const detail = one && difference(reference.seen[position]!, one, other);
@@ -56,12 +56,12 @@ export async function compare(steps: readonly Step[], load: Loader, only?: Check
     return misuse;
   };
   const any = await differs(SUSPECTS.find(({ kind }) => kind === only) ?? EVERYTHING);
-  if (any === null || only !== undefined) return { finding: any, outcomes };
+  if (any === null || only !== undefined) return { counterexample: any, outcomes };
   for (const suspect of SUSPECTS) {
-    const finding = await differs(suspect, any.position + 1);
-    if (finding !== null) return { finding, outcomes };
+    const counterexample = await differs(suspect, any.position + 1);
+    if (counterexample !== null) return { counterexample, outcomes };
   }
-  return { finding: any, outcomes };
+  return { counterexample: any, outcomes };
 }
 
 const gets = ({ queries }: Treatment, isForAll: boolean, isLast: boolean): boolean =>

@@ -7,10 +7,10 @@ export const START_MILLIS = Date.UTC(2030, 0, 1);
 const SKEW_MILLIS = ((397 * 24 + 1) * 3600 + 61) * 1000 + 1;
 
 let nowMillis = START_MILLIS;
-let chance = new Entry(0, 0, 0);
+let entry = new Entry(0, 0, 0);
 
 const now = (): number => nowMillis;
-Object.assign(Math, { random: () => chance.random() });
+Object.assign(Math, { random: () => entry.random() });
 Object.assign(Date, { now });
 globalThis.Date = new Proxy(Date, {
   construct: (target, given, made) => Reflect.construct(target, given.length === 0 ? [now()] : given, made),
@@ -20,5 +20,5 @@ globalThis.Date = new Proxy(Date, {
 /** Both repeat, so that a failure does. The clock of host 0 is behind the log's, and those of all others are ahead. */
 export function becomeHost(number: number): void {
   nowMillis = START_MILLIS + (2 * number - 1) * SKEW_MILLIS;
-  chance = new Entry(number, 0, 0);
+  entry = new Entry(number, 0, 0);
 }

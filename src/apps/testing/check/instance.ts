@@ -54,9 +54,9 @@ export class Instance {
   }
 
   /** Undefined unless the state machine is a typed one. */
-  get #timers(): TimerTable['figures'] | undefined {
+  get #timers(): TimerTable['stats'] | undefined {
     if (this.#machine.requiredServices?.includes('timers') !== true) return undefined;
-    return this.#machine.report?.().timers as TimerTable['figures'];
+    return this.#machine.report?.().timers as TimerTable['stats'];
   }
 
   /** Throws a `Misuse`. */

@@ -38,7 +38,7 @@ export type CheckFailure =
   | 'failed-timer'
   | 'untested';
 
-export interface Finding {
+export interface Counterexample {
   readonly kind: CheckFailure;
   /** Of the step at which it showed; -1 before the first. */
   readonly position: number;
@@ -71,7 +71,7 @@ export interface TestCase {
 }
 
 export interface Verdict {
-  readonly finding: Finding | null;
+  readonly counterexample: Counterexample | null;
   /** For each step that has run; null if it is no call. */
   readonly outcomes: readonly (Outcome | null)[];
 }

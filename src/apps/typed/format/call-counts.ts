@@ -11,7 +11,7 @@ export interface CallsReport {
   readonly counts: number[];
 }
 
-export interface CommandFigures {
+export interface CommandStats {
   readonly name: string;
   /** All that were answered, also repeats of an idempotency key. */
   readonly calls: number;
@@ -51,7 +51,7 @@ export class CallCounts {
   }
 }
 
-export const commandFigures = ({ commands, counts }: CallsReport): CommandFigures[] =>
+export const commandStats = ({ commands, counts }: CallsReport): CommandStats[] =>
   (commands.match(/\S+/g) ?? []).map((name, position) => {
     const of = (column: number): number => counts[position * COLUMNS + column]!;
     return { name, calls: of(RETURNED) + of(REFUSED) + of(FAILED), refused: of(REFUSED), failed: of(FAILED) };

@@ -45,7 +45,7 @@ export interface RollbackReport<Input = unknown> {
   readonly calls: readonly RollbackCall<Input>[];
 }
 
-export interface KeptFigures {
+export interface KeptStateStats {
   readonly version: number;
   /** The code that last ran on this state; null outside a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
@@ -57,9 +57,9 @@ export interface KeptFigures {
   readonly unrecorded: number;
 }
 
-export interface RollbackFigures {
+export interface RollbackStats {
   /** The oldest first. */
-  readonly kept: readonly KeptFigures[];
+  readonly kept: readonly KeptStateStats[];
   /** When the command `expire` has something to do; null if never. */
   readonly nextMillis: number | null;
 }
@@ -67,7 +67,7 @@ export interface RollbackFigures {
 /** The answer to the query `rollback`. */
 export interface RollbackAnswer<Input = Uint8Array> {
   readonly version: number;
-  readonly kept: readonly KeptFigures[];
+  readonly kept: readonly KeptStateStats[];
   /** The rollback that has led to this version. Its inputs travel in the value format. */
   readonly last: RollbackReport<Input> | null;
 }

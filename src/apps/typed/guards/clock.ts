@@ -184,7 +184,7 @@ function guardTemporalNow(): void {
     );
 }
 
-export function guardChance(): void {
+export function guardRandomness(): void {
   replace(Math, 'random', (_self, _given, original) => {
     const scope = currentScope();
     const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;

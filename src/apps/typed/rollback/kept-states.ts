@@ -7,7 +7,7 @@ import type { Entry } from '../../../node/machine/entry.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME, type Call } from '../format/calls.ts';
 import type { RollbackBounds } from '../format/definition.ts';
-import type { KeptFigures, RollbackAnswer, RollbackFigures, RollbackReport } from '../format/rollback.ts';
+import type { KeptStateStats, RollbackAnswer, RollbackStats, RollbackReport } from '../format/rollback.ts';
 import { decodeValue, encodeValue, Store } from '../values/index.ts';
 import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
@@ -46,7 +46,7 @@ interface Expiring {
 class KeptState implements Expiring {
   readonly version: number;
   readonly fields: readonly string[];
-  readonly code: KeptFigures['code'];
+  readonly code: KeptStateStats['code'];
   sinceMillis: number | null = null;
   /** The snapshot of its store, which needs a fraction of the memory of the store. */
   readonly pieces: Uint8Array[] = [];
@@ -58,7 +58,7 @@ class KeptState implements Expiring {
   runBytes = 0;
   checksum = 0;
 
-  constructor(version: number, fields: readonly string[], code: KeptFigures['code']) {
+  constructor(version: number, fields: readonly string[], code: KeptStateStats['code']) {
     this.version = version;
     this.fields = fields;
     this.code = code;
@@ -119,7 +119,7 @@ export class KeptStates {
   }
 
   /** Called before the store is migrated. */
-  keep({ version, fields, store }: Versioned, code: KeptFigures['code']): void {
+  keep({ version, fields, store }: Versioned, code: KeptStateStats['code']): void {
     this.#last = null;
     if (this.#options.keepMillis === 0) return;
     const state = new KeptState(version, fields, code);
@@ -185,13 +185,13 @@ export class KeptStates {
   }
 
   /** Null if there is nothing to tell. */
-  figures(isHeld: boolean): RollbackFigures | null {
+  stats(isHeld: boolean): RollbackStats | null {
     if (this.isEmpty && this.#last === null) return null;
     const times = this.#expiring.map((one) => this.#until(one)).filter((until) => until === null || !isHeld);
     return { kept: this.kept, nextMillis: times.length === 0 ? null : Math.min(...times.map((until) => until ?? 0)) };
   }
 
-  get kept(): KeptFigures[] {
+  get kept(): KeptStateStats[] {
     return this.#states.map((state) => ({
       version: state.version,
       code: state.code,

@@ -4,14 +4,14 @@ import { formatBytes, formatCounted } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service, WorkerContext } from '../../../node/worker/service.ts';
 import { TYPED_COMMAND } from '../format/calls.ts';
-import type { KeptFigures, RollbackFigures } from '../format/rollback.ts';
+import type { KeptStateStats, RollbackStats } from '../format/rollback.ts';
 
 const EXPIRE = Uint8Array.of(TYPED_COMMAND.expire);
 
 export function rollbackService(worker: WorkerContext): Service {
-  let kept: readonly KeptFigures[] = [];
+  let kept: readonly KeptStateStats[] = [];
   return {
-    applied(report: RollbackFigures | null | undefined) {
+    applied(report: RollbackStats | null | undefined) {
       kept = report?.kept ?? [];
       worker.wakeAt(report?.nextMillis ?? null);
     },
@@ -32,26 +32,26 @@ const LOSSY_ROLLBACK: AlarmKind = {
 };
 
 /** All workers keep the same states, so only the one that `leads` raises the alarm. */
-export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptFigures[], leads: boolean): void {
+export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptStateStats[], leads: boolean): void {
   const lossy = leads ? totalsOf(kept).findLast(({ unrecorded }) => unrecorded > 0) : undefined;
   const message = lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`;
   alarms.update(LOSSY_ROLLBACK, message, { cause: lossy && describe(lossy) });
 }
 
-export const rollbackStatus = (kept: readonly KeptFigures[]): ServiceStatus => ({
-  figures: { kept },
+export const rollbackStatus = (kept: readonly KeptStateStats[]): ServiceStatus => ({
+  stats: { kept },
   lines: totalsOf(kept).map(describe),
 });
 
 /** The way back to a state leads through the calls of all later ones, so each state counts those too. */
-function totalsOf(kept: readonly KeptFigures[]): readonly KeptFigures[] {
+function totalsOf(kept: readonly KeptStateStats[]): readonly KeptStateStats[] {
   return kept.map((state, position) => {
     const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);
     return { ...state, recorded: sum('recorded'), unrecorded: sum('unrecorded') };
   });
 }
 
-function describe({ version, untilMillis, bytes, recorded, unrecorded }: KeptFigures): string {
+function describe({ version, untilMillis, bytes, recorded, unrecorded }: KeptStateStats): string {
   const until = untilMillis === null ? '' : ` until ${new Date(untilMillis).toISOString()}`;
   const lost = unrecorded === 0 ? '' : `; a rollback would LOSE ${formatCounted(unrecorded, 'call')} beyond its bounds`;
   return `version ${version} is kept${until}, with ${formatCounted(recorded, 'later call')} (${formatBytes(bytes)})${lost}`;

@@ -6,7 +6,7 @@ import Module from 'node:module';
 import net from 'node:net';
 import timers from 'node:timers';
 import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
-import { guardChance, guardClock, resetLoadingEntry } from '../guards/clock.ts';
+import { guardRandomness, guardClock, resetLoadingEntry } from '../guards/clock.ts';
 import { disguiseDrafts } from '../guards/drafts.ts';
 import { isCausedByUser, MAX_FRAMES, placeOf } from '../guards/frames.ts';
 import { guardLocale } from '../guards/locale.ts';
@@ -47,7 +47,7 @@ export function guardAmbient(): void {
   guardClock();
   guardTimeZone();
   guardLocale();
-  guardChance();
+  guardRandomness();
   guardDeferring();
   guardListening();
   disguiseDrafts();

@@ -131,13 +131,13 @@ export class TypedMachine implements BuiltInStateMachine {
     const { logs, timers } = this.#parts;
     const changed = logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
-    const figures = logs.isHeld ? { ...timers.figures, nextMillis: null } : timers.figures;
+    const stats = logs.isHeld ? { ...timers.stats, nextMillis: null } : timers.stats;
     return {
       commands: this.#counts.report,
       logs: logs.reportOf(changed),
       queries: changed !== null,
-      rollback: this.#parts.kept.figures(logs.isHeld),
-      timers: timers.mustWait ? { ...figures, mustWait: true } : figures,
+      rollback: this.#parts.kept.stats(logs.isHeld),
+      timers: timers.mustWait ? { ...stats, mustWait: true } : stats,
     };
   }
 

@@ -2,7 +2,7 @@
 import { formatCount } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service } from '../../../node/worker/service.ts';
-import { type CallsReport, commandFigures } from '../format/call-counts.ts';
+import { type CallsReport, commandStats } from '../format/call-counts.ts';
 
 /** Even with the longest names, so many fit the status of a service. */
 const MAX_SHOWN = 50;
@@ -19,10 +19,10 @@ export function commandsService(): Service {
 
 function statusOf(report: CallsReport): ServiceStatus {
   const { name, version } = report;
-  const all = commandFigures(report).sort((one, other) => other.calls - one.calls);
+  const all = commandStats(report).sort((one, other) => other.calls - one.calls);
   const commands = all.slice(0, MAX_SHOWN);
   return {
-    figures: { name, version, commands },
+    stats: { name, version, commands },
     lines: [],
     tiles: [{ label: 'State machine', value: name, note: `version ${version}`, health: 'good' }],
     tables: [

@@ -60,13 +60,13 @@ export function timersService(worker: BuiltInContext): Service {
     hasBacklog = nextMillis !== null && nextMillis < nowMillis;
     failure = null;
   };
-  const figuresNow = (): TimersStatus | undefined => {
+  const currentStats = (): TimersStatus | undefined => {
     if (timers === undefined) return undefined;
-    const { mustWait, ...figures } = timers;
-    const { nextMillis } = figures;
+    const { mustWait, ...stats } = timers;
+    const { nextMillis } = stats;
     const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
     const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-    return { ...figures, lateMillis, firingError: lateMillis > 0 ? why : null };
+    return { ...stats, lateMillis, firingError: lateMillis > 0 ? why : null };
   };
   return {
     applied(report: TimersReport | undefined) {
@@ -79,10 +79,10 @@ export function timersService(worker: BuiltInContext): Service {
         failure = error.message;
         throw error;
       }),
-    checkAlarms: () => updateTimersAlarms(worker.alarms, figuresNow(), worker.isLeader()),
+    checkAlarms: () => updateTimersAlarms(worker.alarms, currentStats(), worker.isLeader()),
     status() {
-      const figures = figuresNow();
-      return figures && timersStatus(figures);
+      const stats = currentStats();
+      return stats && timersStatus(stats);
     },
   };
 }

@@ -4,7 +4,7 @@ import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts'
 import type { ServiceStatus, StatusTile } from '../../../net/status/services.ts';
 
 /** The timers of a typed state machine. */
-export interface TimerFigures {
+export interface TimerStats {
   /** How many are set and have not fired yet. */
   readonly pending: number;
   /** When the next one is due, in milliseconds since 1970 by the log's clock. Null also while a restore holds them. */
@@ -18,7 +18,7 @@ export interface TimerFigures {
 }
 
 /** What a worker reports of the timers of its state machine. */
-export interface TimersStatus extends TimerFigures {
+export interface TimersStatus extends TimerStats {
   /** Only at the leader: for how many milliseconds the next timer has been due. */
   readonly lateMillis: number;
   /** Only at the leader: why the next timer could not be fired. Otherwise null. */
@@ -26,7 +26,7 @@ export interface TimersStatus extends TimerFigures {
 }
 
 /** What the state machine tells its service. `mustWait`: no timer fires until records of named logs are packed. */
-export type TimersReport = TimerFigures & { readonly mustWait?: true };
+export type TimersReport = TimerStats & { readonly mustWait?: true };
 
 const LATE_MILLIS = 10_000;
 
@@ -57,7 +57,7 @@ export function updateTimersAlarms(alarms: Alarms, timers: TimersStatus | undefi
 }
 
 export const timersStatus = (timers: TimersStatus): ServiceStatus => ({
-  figures: timers,
+  stats: timers,
   tiles: [tileOf(timers)],
   lines: timers.pending + (timers.unresolved ?? 0) === 0 ? [] : [describe(timers)],
 });

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { SmallMap } from '../values/small-map.ts';
 import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
 import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
-import type { TimerFigures } from './status.ts';
+import type { TimerStats } from './status.ts';
 
 /** All that an entry fires shares the time limit of one command. */
 export const MAX_FIRED_PER_ENTRY = 100;
@@ -43,11 +43,11 @@ export class TimerTable {
     this.#mayFire = mayFire;
   }
 
-  get figures(): TimerFigures {
+  get stats(): TimerStats {
     const nextMillis = this.#queue.first?.dueMillis ?? null;
-    const figures = { pending: this.#queue.size, nextMillis, failed: this.#failed, lastFailure: this.#lastFailure };
+    const stats = { pending: this.#queue.size, nextMillis, failed: this.#failed, lastFailure: this.#lastFailure };
     const unresolved = this.#unresolved.size;
-    return unresolved === 0 ? figures : { unresolved, ...figures };
+    return unresolved === 0 ? stats : { unresolved, ...stats };
   }
 
   get mustWait(): boolean {
@@ -179,7 +179,7 @@ export class TimerTable {
 
   /** The result of a `FIRE_TIMERS` command. */
   fired(nowMillis: number): Uint8Array {
-    const { nextMillis, failed } = this.figures;
+    const { nextMillis, failed } = this.stats;
     return FIRED.encode({ nowMillis, nextMillis, failed, mustWait: this.mustWait });
   }
 
@@ -190,7 +190,7 @@ export class TimerTable {
 
   *snapshot(): Generator<Uint8Array, void> {
     const timers = this.pending();
-    const { failed, lastFailure } = this.figures;
+    const { failed, lastFailure } = this.stats;
     yield HEAD.encode({ set: this.#set, failed, count: timers.length, suspects: this.#suspects, lastFailure });
     let writer = new ByteWriter(1024);
     for (const timer of timers) {

@@ -11,7 +11,7 @@ import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { verdictOf } from '../../../tools/bench/findings.ts';
+import { verdictOf } from '../../../tools/bench/summary.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
 import { boundedCalls, curves, LARGE, takesLarge } from '../../../tools/bench/plans/curves.ts';
 import { sustain } from '../../../tools/bench/plans/sustain.ts';

@@ -19,7 +19,7 @@ import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.t
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
-import { stressPage } from '../../../tools/stress/report-page.ts';
+import { storedReportOf, stressPage } from '../../../tools/stress/report-page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
@@ -209,12 +209,12 @@ async function openTarget(
     });
   if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
-  const judged = await joinCluster(cluster, contacts, certificates, machine);
+  const joined = await joinCluster(cluster, contacts, certificates, machine);
   const onLeftOut = (fault: FaultName, reason: string): void => note(`left out: ${fault}: ${reason}`);
   const target =
     fleet === null
-      ? judged
-      : await harmFleet(fleet, contacts, judged, {
+      ? joined
+      : await harmFleet(fleet, contacts, joined, {
           seed,
           faults,
           allowReboot,
@@ -286,14 +286,14 @@ export const stress = defineCommand({
       ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
-    await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);
+    await writeFile(join(directory, 'timeline.json'), `${JSON.stringify(storedReportOf(result, seed), null, 2)}\n`);
     await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));
     print(
       formatTable([
         ['acknowledged writes', formatCount(result.calls.acknowledgedWrites)],
         ['answered reads', formatCount(result.calls.answeredReads)],
         ['calls with unknown outcome', formatCount(result.calls.unknown)],
-        ...Object.entries(result.figures).map(([what, count]) => [what, formatCount(count)]),
+        ...Object.entries(result.stats).map(([what, count]) => [what, formatCount(count)]),
         ['faults', formatCount(result.faults.length)],
       ]),
     );

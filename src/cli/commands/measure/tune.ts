@@ -96,7 +96,7 @@ const options = {
 
 function printReport(report: TuneReport): void {
   const percentile = report.goal?.percentile ?? 'p50';
-  const figures = ({ throughput, latencyMicros }: Point): readonly string[] => [
+  const cellsOf = ({ throughput, latencyMicros }: Point): readonly string[] => [
     `${formatCount(throughput)}/s`,
     formatMicros(latencyMicros.p50),
     formatMicros(latencyMicros.p99),
@@ -108,7 +108,7 @@ function printReport(report: TuneReport): void {
     isSameLoad(point, report.choice.point) ? '→' : '',
     formatCount(point.outstanding),
     formatCount(point.batch),
-    ...figures(point),
+    ...cellsOf(point),
   ]);
   print(`${describeTable(aloneTable(report.hardware))}\n`);
   print(`Loads that no other load beats in both throughput and latency (${percentile}):\n`);

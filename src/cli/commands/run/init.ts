@@ -201,7 +201,7 @@ function checkTogether(settings: Settings<typeof options>): void {
     throw badOption('init takes --archive only with --from, and not with --only; otherwise give it to the workers');
 }
 
-const figuresOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
+const summaryOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
   clusterId: cluster.restored?.clusterId,
   index: reached.index,
   timestampMillis: reached.millis,
@@ -244,7 +244,7 @@ export const init = defineCommand({
         clusterId: cluster.clusterId,
         formatted: formatted.map(({ scribeId }) => scribeId),
         certificates,
-        ...(restored && { restored: figuresOf(restored) }),
+        ...(restored && { restored: summaryOf(restored) }),
       });
       if (isUnarchived) note(NOT_ARCHIVED);
       return EXIT.done;

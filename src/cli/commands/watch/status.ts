@@ -7,8 +7,8 @@ import { describeTransport } from '../../../net/links/links.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../../../ops/operator/health/facts.ts';
-import { alarmsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
-import { describe, type JudgedCode } from '../../../ops/operator/health/kinds.ts';
+import { alarmsAbout, healthOf, checkHealth, stateOf } from '../../../ops/operator/health/checker.ts';
+import { describe, type DerivedAlarmCode } from '../../../ops/operator/health/kinds.ts';
 import { describeVersions } from '../../../ops/operator/health/protocols.ts';
 import { describeServices } from '../../../ops/operator/health/services.ts';
 import {
@@ -29,7 +29,7 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 const options = { ...clusterContacts, json };
 
 /** With these alarms clients are not served, and `status` fails as their calls do. */
-const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<JudgedCode, ErrorCode>([
+const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<DerivedAlarmCode, ErrorCode>([
   ['no-quorum', 'NO_QUORUM'],
   ['halted-log', 'HALTED'],
   ['no-leader', 'NO_LEADER'],
@@ -225,7 +225,7 @@ export const status = defineCommand({
     const recovered = file?.recovered;
     const found = await new ClusterWatch().poll(contacts);
     assertReached(found);
-    const alarms = judge({ cluster: found });
+    const alarms = checkHealth({ cluster: found });
     if (settings.json) printJson({ ...found, alarms, ...(recovered !== undefined && { recovered }) });
     else {
       printStatus(found, alarms);

@@ -64,11 +64,11 @@ const styleOf = (health: Health = 'good'): string | undefined => (health === 'go
 
 /** Draws the figures of a cluster for a terminal. */
 function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): string {
-  const { clusterId, figures, tables, events } = text;
-  const width = Math.max(...figures.map(({ label }) => label.length));
+  const { clusterId, tiles, tables, events } = text;
+  const width = Math.max(...tiles.map(({ label }) => label.length));
   const lines: Line[] = [
     [`cluster ${clusterId}`, BOLD],
-    ...figures.map(({ label, value, note, health }): Line => {
+    ...tiles.map(({ label, value, note, health }): Line => {
       return [printable(`${MARKS[health]} ${label.padEnd(width)}  ${value}  (${note})`), styleOf(health)];
     }),
     ...tables.slice(0, 2).flatMap((table) => tableLines(table, false)),

@@ -6,7 +6,7 @@ import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
-import { archiveFigures, describeArchive } from '../../../ops/archive/service/status.ts';
+import { archiveStats, describeArchive } from '../../../ops/archive/service/status.ts';
 import { mendArchive } from '../../../ops/operator/archive/mend.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
@@ -49,7 +49,7 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
   const { url = now?.url, keyFile, retentionDays = now?.retentionDays, tiering = now?.tiering } = named;
   const wanted = url === undefined ? null : (await readArchiveOptions({ url, keyFile, retentionDays, tiering })).wanted;
   if (wanted === null) throw badOption('this cluster has no archive, so a URL is needed');
-  const keyId = wanted.keyId ?? (now ?? archiveFigures(leader)?.wanted)?.keyId;
+  const keyId = wanted.keyId ?? (now ?? archiveStats(leader)?.wanted)?.keyId;
   if (now?.url === wanted.url && now.keyId !== keyId)
     throw badOption(`${now.url} is written with ${now.keyId ? 'another key' : 'no key'}; a new key needs a new URL`);
   return { ...wanted, ...(keyId !== undefined && { keyId }) };
@@ -58,7 +58,7 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
 async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
   for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {
     const { status } = await findLeader(contacts);
-    if ((archiveFigures(status)?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end)
+    if ((archiveStats(status)?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end)
       return status;
   }
 }
@@ -93,7 +93,7 @@ const set = defineCommand({
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
     const changed = await change(contacts, leader, await settingWith(archiveIn(settings), leader.status));
-    const archive = archiveFigures(await firstUpload(contacts, changed.status));
+    const archive = archiveStats(await firstUpload(contacts, changed.status));
     if (settings.json) printJson(archive ?? {});
     else if (archive !== undefined) print(printable(describeArchive(archive)));
     if ((archive?.progress?.lastError ?? null) === null) return EXIT.done;

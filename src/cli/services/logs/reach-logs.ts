@@ -1,7 +1,7 @@
 /** Connects a command to the named logs of a running cluster. */
 
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
-import { logsFigures } from '../../../apps/logs/server/status.ts';
+import { logsStats } from '../../../apps/logs/server/status.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
@@ -23,7 +23,7 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
     const found = await watch.poll(contacts);
     assertReached(found);
     const leader = leaderAmong(found.workers);
-    if (leader?.leader != null && (logsFigures(leader) !== undefined || leader.notReady === null)) return leader;
+    if (leader?.leader != null && (logsStats(leader) !== undefined || leader.notReady === null)) return leader;
   }
   throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; `scriptorium status` says why');
 }
@@ -33,7 +33,7 @@ export async function connectTo(settings: Settings<typeof clusterContacts>, refu
   const { contacts } = await contactsIn(settings);
   const status = await findLeader(contacts);
   const { machine, clusterId, leader, workers } = status;
-  if (logsFigures(status) === undefined) throw badOption(`these workers run ${printable(machine)}, ${refusal}`);
+  if (logsStats(status) === undefined) throw badOption(`these workers run ${printable(machine)}, ${refusal}`);
   const addresses = new Set([...settings.workers, ...[leader!, ...workers].map(({ address }) => address)]);
   return await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
 }

@@ -39,11 +39,11 @@ export async function* replacedBy(
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
-  /** `judge` returns null for a key that it does not know. */
-  async function* steps(objects: AsyncIterable<StoredObject>, judge: (key: string) => Verdict | null) {
+  /** `classify` returns null for a key that it does not know. */
+  async function* steps(objects: AsyncIterable<StoredObject>, classify: (key: string) => Verdict | null) {
     const keys: string[] = [];
     for await (const { key, writtenMillis } of objects) {
-      const verdict = judge(key);
+      const verdict = classify(key);
       if (verdict === 'end') break;
       const isAbandoned = key.endsWith(UNFINISHED) && nowMillis - writtenMillis > ABANDONED_MILLIS;
       if (verdict === 'delete' || verdict === 'first' || isAbandoned) keys.push(key);

@@ -63,17 +63,17 @@ class Archiver implements BuiltInService {
       archive === undefined && hadArchive !== true && systemClock.now() - this.#startedAt < NAMING_MILLIS;
     updateArchiveAlarms(
       this.#worker.alarms,
-      awaitsName ? undefined : this.#figures,
-      this.#bringingBack?.upkeep.figures,
+      awaitsName ? undefined : this.#stats,
+      this.#bringingBack?.upkeep.stats,
     );
   }
 
   status(): ServiceStatus | undefined {
-    const figures = this.#figures;
-    return figures && archiveStatus(figures);
+    const stats = this.#stats;
+    return stats && archiveStatus(stats);
   }
 
-  get #figures(): ArchiveStatus | undefined {
+  get #stats(): ArchiveStatus | undefined {
     const { archive: setting } = this.#worker.configuration();
     const { wanted } = this.#own;
     if (setting === undefined && wanted === null) return undefined;

@@ -13,7 +13,7 @@ import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
 import { markKey, packKey } from '../format/names.ts';
 import { keyState, type OwnArchive } from './open.ts';
-import { archiveFigures, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
+import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
 const POLL_MILLIS = 2000;
 /** A worker that has just started, or has just led, needs a moment for its mark, and any request may fail once. */
@@ -48,7 +48,7 @@ export class Reach {
     const [scribes, followers] = await Promise.all([scribeStatuses(), this.#followers()]);
     const answering = new Set([workerId, ...followers.map((one) => one.workerId)]);
     const doubtful = [
-      ...followers.filter((one) => archiveFigures(one)?.isReachable !== true),
+      ...followers.filter((one) => archiveStats(one)?.isReachable !== true),
       ...scribes.flatMap(({ workers }) => workers).filter((one) => !answering.has(one.workerId)),
     ];
     const names = [...new Set(doubtful.map((one) => one.workerId))].join(', ');
@@ -95,7 +95,7 @@ export class Reach {
     let why: string | null = null;
     if (mayOpen && leads) {
       // The others report themselves, and a store that fails here is the uploader's to report.
-      const marking = (await this.#followers()).filter((one) => archiveFigures(one)?.isReachable);
+      const marking = (await this.#followers()).filter((one) => archiveStats(one)?.isReachable);
       why = await this.#whyApart(setting, marking).catch(() => null);
     } else if (mayOpen)
       why = await this.#tryStore(setting).then(

@@ -5,7 +5,7 @@ import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts'
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
   counter,
-  figuresOf,
+  statsOf,
   gauge,
   type ServiceMetric,
   type ServiceStatus,
@@ -13,7 +13,7 @@ import {
 } from '../../../net/status/services.ts';
 
 /** What this leader has found by reading the archive back. */
-export interface ScrubFigures {
+export interface ScrubStats {
   /** How often it has read an object whole and found it good. */
   readonly passed: number;
   /** How often it has written an object again. */
@@ -41,7 +41,7 @@ export interface ArchiveProgress {
   /** What keeps failing; null if nothing does. */
   readonly lastError: string | null;
   /** Absent until this leader has opened the archive. */
-  readonly scrub?: ScrubFigures;
+  readonly scrub?: ScrubStats;
 }
 
 /** The figures of the service `archive`, which runs if the log names an archive or the worker was started with one. */
@@ -64,8 +64,8 @@ export interface ArchiveStatus {
   readonly suspects?: readonly number[];
 }
 
-export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
-  figuresOf(status, 'archive');
+export const archiveStats = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
+  statsOf(status, 'archive');
 
 export const FAILING_ARCHIVE: AlarmKind = {
   code: 'failing-archive',
@@ -147,7 +147,7 @@ const OTHER_ARCHIVE: AlarmKind = {
 const LATE_MILLIS = 10_000;
 
 export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
-  figures: archive,
+  stats: archive,
   lines: [describeArchive(archive)],
 });
 
@@ -176,7 +176,7 @@ function checkProgress(alarms: Alarms, { lagMillis = 0, lastError, gaps }: Parti
 
 function checkScrub(
   alarms: Alarms,
-  { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubFigures> = {},
+  { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubStats> = {},
 ): void {
   const unmended = `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
   alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unmended : null, { cause: fault });

@@ -12,7 +12,7 @@ import { packKey, parseSegmentKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { AT_ONCE, type Effort, Scrubber } from '../scrub/scrubber.ts';
 import { Attempts, type Job, sleep } from './attempts.ts';
-import { archiveFigures, type ScrubFigures } from './status.ts';
+import { archiveStats, type ScrubStats } from './status.ts';
 import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 
 const KIBIBYTE = 1024;
@@ -83,7 +83,7 @@ export class Upkeep {
     );
   }
 
-  get figures(): ScrubFigures {
+  get stats(): ScrubStats {
     const { faults, passed } = this.#scrubber;
     const all = [...faults.values()];
     const missing = all.filter(({ isMissing }) => isMissing).length;
@@ -203,7 +203,7 @@ export class Upkeep {
     const scrubber = this.#scrubber;
     await this.#readCatalog();
     const followers = this.#hasCold ? await worker.followers() : [];
-    const told = followers.flatMap(({ status }) => archiveFigures(status)?.suspects ?? []);
+    const told = followers.flatMap(({ status }) => archiveStats(status)?.suspects ?? []);
     for (const id of new Set([...suspects(), ...told])) await this.#examineNew(id);
     await this.#forgetReturned(effort);
     const end = systemClock.now() + POLL_MILLIS.other;

@@ -100,7 +100,7 @@ export class Uploader {
       snapshotIndex: this.#upkeep?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
       lastError: errors.join('; ') || null,
-      ...(this.#upkeep && { scrub: this.#upkeep.figures }),
+      ...(this.#upkeep && { scrub: this.#upkeep.stats }),
     };
   }
 
@@ -326,11 +326,11 @@ export class Uploader {
   /** Finds the gaps that earlier leaders have left, and again whenever the scrubber may have filled one. */
   async #watchGaps({ archive, signal }: Run): Promise<never> {
     for (;;) {
-      const mended = this.#upkeep?.figures.mended;
+      const mended = this.#upkeep?.stats.mended;
       const find = () => findGaps(archive, this.#worker.loggedMillis() - DAY_MILLIS, signal);
       this.#gaps = (await this.#attempts.repeat('looking for gaps', signal, find)).slice(-MAX_GAPS);
       do await sleep(WATCH_MILLIS, signal);
-      while (this.#gaps.length === 0 || this.#upkeep?.figures.mended === mended);
+      while (this.#gaps.length === 0 || this.#upkeep?.stats.mended === mended);
     }
   }
 

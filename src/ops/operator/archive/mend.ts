@@ -8,7 +8,7 @@ import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { AT_ONCE, Scrubber } from '../../archive/scrub/scrubber.ts';
 import { isClaimedBy } from '../../archive/service/claim.ts';
-import { archiveFigures } from '../../archive/service/status.ts';
+import { archiveStats } from '../../archive/service/status.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
 /**
@@ -22,7 +22,7 @@ export async function mendArchive(
 ): Promise<readonly string[]> {
   const { status } = await findLeader(contacts);
   const { configuration } = status;
-  const index = archiveFigures(status)?.progress?.index ?? null;
+  const index = archiveStats(status)?.progress?.index ?? null;
   // A copy of the cluster must not put its objects into the original's archive.
   if (index === null || !(await isClaimedBy(archive, status.incarnation)))
     throw new ScriptoriumError(

@@ -4,7 +4,7 @@
  */
 import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';
 
-export const JUDGED_ALARMS = {
+export const DERIVED_ALARMS = {
   'no-quorum': {
     severity: 'bad',
     costs: 'nothing new can be written',
@@ -227,14 +227,14 @@ export const JUDGED_ALARMS = {
   },
 } as const satisfies Readonly<Record<string, Omit<AlarmKind, 'code' | 'scope'>>>;
 
-export type JudgedCode = keyof typeof JUDGED_ALARMS;
+export type DerivedAlarmCode = keyof typeof DERIVED_ALARMS;
 
 /** The alarm for what a rule has found. One look at the statuses does not show since when it has been so. */
 export function alarm(
-  code: JudgedCode,
+  code: DerivedAlarmCode,
   found: Pick<Alarm, 'subject' | 'message' | 'detail' | 'server' | 'state'>,
 ): Alarm {
-  return { code, ...JUDGED_ALARMS[code], ...found, sinceMillis: null };
+  return { code, ...DERIVED_ALARMS[code], ...found, sinceMillis: null };
 }
 
 /** What is wrong, with the text of the error if there is one. */

@@ -17,7 +17,7 @@ import {
   serversIn,
   titleOf,
 } from './facts.ts';
-import { alarm, type JudgedCode } from './kinds.ts';
+import { alarm, type DerivedAlarmCode } from './kinds.ts';
 
 /** From this share on, clients notice the losses. */
 const LOSSY_SHARE = 0.01;
@@ -46,7 +46,7 @@ interface Silent {
   readonly linkedTo: readonly string[];
 }
 
-function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
+function alarmForSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
   if (why.startsWith('WRONG_PROTOCOL'))
     return alarm('wrong-protocol', { subject: `${title} at ${address}`, message: why });
   if (answersAt !== null)
@@ -92,7 +92,7 @@ const checkAddresses = (facts: Facts): readonly Alarm[] =>
     return [alarm('wrong-address', { ...about(it), message })];
   });
 
-export const codeOfCut = (failure: string | null | undefined): JudgedCode =>
+export const codeOfCut = (failure: string | null | undefined): DerivedAlarmCode =>
   isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
 
 function checkCuts(facts: Facts): readonly Alarm[] {
@@ -139,7 +139,7 @@ export function checkNetwork(facts: Facts): readonly Alarm[] {
     ...unreachableWorkers.map((address) => silentWorker(facts, address)),
   ];
   return [
-    ...silent.map((one) => ({ ...judgeSilent(facts, one), server: one.title, state: 'unreachable' })),
+    ...silent.map((one) => ({ ...alarmForSilent(facts, one), server: one.title, state: 'unreachable' })),
     ...checkAddresses(facts),
     ...checkCuts(facts),
     ...checkLosses(facts),

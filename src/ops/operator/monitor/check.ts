@@ -8,7 +8,7 @@ import { hostStatus } from '../../../net/status/process-status.ts';
 import type { DiskTimes } from '../../../net/status/status.ts';
 import { unmeasuredDisks } from '../health/disks.ts';
 import { type Facts, foundAt } from '../health/facts.ts';
-import { judge } from '../health/judge.ts';
+import { checkHealth } from '../health/checker.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
 /** Longer than an election. */
@@ -63,7 +63,7 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
   for (let { workers } = contacts; ; await pause(BETWEEN_POLLS_MILLIS)) {
     const facts = await poll(workers);
     const { cluster, diskTimes } = facts;
-    polls.push(judge(facts));
+    polls.push(checkHealth(facts));
     const alarms = lastingOf(polls);
     if (alarms !== null)
       return { alarms, unknown: unknownOf(facts), cluster, diskTimes: Object.fromEntries(diskTimes) };

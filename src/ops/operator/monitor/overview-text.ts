@@ -9,7 +9,7 @@ import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 import { zoneColumn } from './zones-text.ts';
 
-interface Figure extends StatusTile {
+interface OverviewTile extends StatusTile {
   /** When it happened, for what happened once. */
   readonly ageMillis: number | null;
 }
@@ -20,7 +20,7 @@ export interface OverviewText {
   readonly health: Health;
   /** Each alarm in a few words. */
   readonly alarms: readonly string[];
-  readonly figures: readonly Figure[];
+  readonly tiles: readonly OverviewTile[];
   /** The scribes, the workers, and then the tables of services. */
   readonly tables: readonly StatusTable[];
   readonly charts: Charts;
@@ -30,7 +30,7 @@ export interface OverviewText {
 const NONE = '–';
 const orNone = <T>(value: T | null, format: (value: T) => string): string => (value === null ? NONE : format(value));
 
-function leaderFigure({ leader, term }: Overview): Figure {
+function leaderTile({ leader, term }: Overview): OverviewTile {
   const label = 'Leader';
   if (leader === null) return { label, value: 'none', note: 'no worker leads', health: 'bad', ageMillis: null };
   const { change } = leader;
@@ -38,7 +38,7 @@ function leaderFigure({ leader, term }: Overview): Figure {
   return { label, value: leader.id, note, health: 'good', ageMillis: change?.ageMillis ?? null };
 }
 
-function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
+function failoverTile({ lastFailover, knownMillis }: Overview): OverviewTile {
   const label = 'Last failover';
   if (lastFailover === null)
     return { label, value: 'none', note: `in the last ${formatSpan(knownMillis)}`, health: 'good', ageMillis: null };
@@ -53,14 +53,14 @@ function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
 }
 
 /** Nothing if the servers remember none. */
-function outageFigure({ events }: Overview): readonly Figure[] {
+function outageTiles({ events }: Overview): readonly OverviewTile[] {
   const outage = events.find(({ kind }) => kind === 'outage');
   if (outage === undefined) return [];
   const { ageMillis, label } = outage;
   return [{ label: 'Last outage', value: `${formatSpan(ageMillis)} ago`, note: label, health: 'good', ageMillis }];
 }
 
-function scribesFigure({ scribes }: Overview): Figure {
+function scribesTile({ scribes }: Overview): OverviewTile {
   const label = 'Scribes';
   const wrong = scribes.filter(({ state }) => state !== 'ok');
   if (wrong.length === 0)
@@ -71,7 +71,7 @@ function scribesFigure({ scribes }: Overview): Figure {
   return { label, value, note, health, ageMillis: null };
 }
 
-function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }: Overview): readonly Figure[] {
+function writesTiles({ writes, batchesInFlight, maxBatchesInFlight, sessions }: Overview): readonly OverviewTile[] {
   const plain = { health: 'good', ageMillis: null } as const;
   return [
     {
@@ -106,12 +106,12 @@ export function describeOverview(overview: Overview): OverviewText {
     clusterId,
     health,
     alarms: [...new Set(alarms.map(summaryOf))],
-    figures: [
-      leaderFigure(overview),
-      failoverFigure(overview),
-      ...outageFigure(overview),
-      scribesFigure(overview),
-      ...writesFigure(overview),
+    tiles: [
+      leaderTile(overview),
+      failoverTile(overview),
+      ...outageTiles(overview),
+      scribesTile(overview),
+      ...writesTiles(overview),
       ...services.tiles.map((tile) => ({ ...tile, ageMillis: null })),
     ],
     tables: [

@@ -12,7 +12,7 @@ import type { Health } from '../../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../health/facts.ts';
-import { alarmsAbout, healthOf, judge, stateOf } from '../health/judge.ts';
+import { alarmsAbout, healthOf, checkHealth, stateOf } from '../health/checker.ts';
 import { describe } from '../health/kinds.ts';
 import { followerOf } from '../health/scribes.ts';
 import { describeServices, type ServiceTexts } from '../health/services.ts';
@@ -101,7 +101,7 @@ function behindOf(it: ScribeStatus, leader: WorkerStatus | null): number | null 
     : Math.max(0, leader.commitIndex - known.durableIndex);
 }
 
-function judged(alarms: readonly Alarm[], title: string): Pick<ScribeRow, 'health' | 'state' | 'why'> {
+function healthColumns(alarms: readonly Alarm[], title: string): Pick<ScribeRow, 'health' | 'state' | 'why'> {
   const own = alarmsAbout(alarms, title);
   return { health: healthOf(own), state: stateOf(own), why: own.map(describe).join('; ') };
 }
@@ -112,7 +112,7 @@ function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerSta
       id: it.scribeId ?? '?',
       zone: null,
       address: it.address,
-      ...judged(alarms, `scribe ${it.scribeId ?? '?'}`),
+      ...healthColumns(alarms, `scribe ${it.scribeId ?? '?'}`),
       tailIndex: null,
       behindEntries: null,
       delayMicros: null,
@@ -127,7 +127,7 @@ function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerSta
     id: it.scribeId,
     zone: zoneOf(it),
     address: it.address,
-    ...judged(alarms, titleOf(it)),
+    ...healthColumns(alarms, titleOf(it)),
     tailIndex: it.tail.index,
     behindEntries: behindOf(it, leader),
     delayMicros: delayOf(it, leader),
@@ -142,7 +142,7 @@ function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerSta
 const workerRow = (it: WorkerStatus, alarms: readonly Alarm[], leader: WorkerStatus | null): WorkerRow => ({
   id: it.workerId,
   zone: zoneOf(it),
-  ...judged(alarms, titleOf(it)),
+  ...healthColumns(alarms, titleOf(it)),
   role: it === leader ? 'leader' : it.role === 'leader' ? 'former leader' : it.role,
   appliedIndex: it.appliedIndex,
   behindEntries: Math.max(0, it.commitIndex - it.appliedIndex),
@@ -156,7 +156,7 @@ const isFailover = ({ from, how, gapMillis }: LeaderChange): boolean =>
 export function overviewOf(status: ClusterStatus): Overview {
   const reports = status.scribes.filter(answered);
   const leader = leaderAmong(status.workers);
-  const alarms = judge({ cluster: status });
+  const alarms = checkHealth({ cluster: status });
   const scribes = status.scribes.map((it) => scribeRow(it, alarms, leader));
   const workers = status.workers.map((it) => workerRow(it, alarms, leader));
   const witnesses = [

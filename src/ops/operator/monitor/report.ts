@@ -6,7 +6,7 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
-import { figuresOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
+import { statsOf, TOP_LEVEL_STATS } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createFile } from '../files/directories.ts';
@@ -15,20 +15,20 @@ import type { Verdict } from './check.ts';
 
 const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
 
-const MAX_FIGURE_DEPTH = 4;
+const MAX_STATS_DEPTH = 4;
 
 /** The texts and lists among the figures of a service may be users' data, such as the names of logs. */
-function numbersIn(figures: unknown, depth = 0): unknown {
-  if (typeof figures === 'number' || typeof figures === 'boolean' || figures === null) return figures;
-  if (typeof figures !== 'object' || Array.isArray(figures) || depth === MAX_FIGURE_DEPTH) return undefined;
-  return Object.fromEntries(Object.entries(figures).map(([name, value]) => [name, numbersIn(value, depth + 1)]));
+function numbersIn(stats: unknown, depth = 0): unknown {
+  if (typeof stats === 'number' || typeof stats === 'boolean' || stats === null) return stats;
+  if (typeof stats !== 'object' || Array.isArray(stats) || depth === MAX_STATS_DEPTH) return undefined;
+  return Object.fromEntries(Object.entries(stats).map(([name, value]) => [name, numbersIn(value, depth + 1)]));
 }
 
 function withoutQuotes(worker: WorkerStatus): object {
   const { digests: _, notReady, snapshots, deploy, ...rest } = worker;
   return {
     ...rest,
-    ...Object.fromEntries(TOP_LEVEL_FIGURES.map((name) => [name, numbersIn(figuresOf(worker, name))])),
+    ...Object.fromEntries(TOP_LEVEL_STATS.map((name) => [name, numbersIn(statsOf(worker, name))])),
     services: numbersIn(worker.services),
     machineSettings: undefined, // they are the user's data; the hash `code` shows whether workers have the same
     alarms: undefined, // the report lists them once, without the texts of errors

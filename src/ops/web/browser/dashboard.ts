@@ -25,7 +25,7 @@ function timeOf(ageMillis: number): string {
   return day + CLOCK.format(at);
 }
 
-function figureOf({ label, value, note, health, ageMillis }: DashboardData['figures'][number]): HTMLElement {
+function tileOf({ label, value, note, health, ageMillis }: DashboardData['tiles'][number]): HTMLElement {
   const time = ageMillis === null ? null : timeOf(ageMillis);
   const when = time === null ? '' : label === 'Leader' ? `since ${time}, ` : `at ${time}: `;
   const parts = [
@@ -33,7 +33,7 @@ function figureOf({ label, value, note, health, ageMillis }: DashboardData['figu
     element('div', 'value', unbroken(value)),
     element('div', 'note', unbroken(when + note)),
   ];
-  return element('div', `figure ${health}`, ...parts);
+  return element('div', `tile ${health}`, ...parts);
 }
 
 function rowsOf({ head, rows }: DashboardData['tables'][number]): HTMLElement[] {
@@ -109,9 +109,9 @@ function drawChart(id: string, unit: string, lines: readonly Line[], intervalMil
 
 function draw(): void {
   if (shown === null) return;
-  const { clusterId, figures, tables, events, charts } = shown;
+  const { clusterId, tiles, tables, events, charts } = shown;
   byId('cluster').textContent = `cluster ${clusterId}, ${timeOf(0)}`;
-  byId('figures').replaceChildren(...figures.map(figureOf));
+  byId('tiles').replaceChildren(...tiles.map(tileOf));
   byId('scribes').replaceChildren(...rowsOf(tables[0]!));
   byId('workers').replaceChildren(...rowsOf(tables[1]!));
   byId('services').replaceChildren(...tables.slice(2).map(sectionOf));
@@ -127,11 +127,11 @@ function showVerdict(health: string, alarms: readonly string[]): void {
 }
 
 /** An application may serve the page at `/admin`, where a relative URL would lead to `/cluster`. */
-const FIGURES_URL = location.origin + location.pathname.replace(/\/?$/, '/cluster');
+const OVERVIEW_URL = location.origin + location.pathname.replace(/\/?$/, '/cluster');
 
 async function poll(): Promise<void> {
   try {
-    const answer = await fetch(FIGURES_URL, { signal: AbortSignal.timeout(5000) });
+    const answer = await fetch(OVERVIEW_URL, { signal: AbortSignal.timeout(5000) });
     if (!answer.ok) throw new Error(await answer.text());
     shown = (await answer.json()) as DashboardData;
   } catch (error) {

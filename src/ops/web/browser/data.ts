@@ -57,7 +57,7 @@ export interface DashboardData {
   readonly clusterId: string;
   readonly health: string;
   readonly alarms: readonly string[];
-  readonly figures: readonly (Record<'label' | 'value' | 'note' | 'health', string> & { ageMillis: number | null })[];
+  readonly tiles: readonly (Record<'label' | 'value' | 'note' | 'health', string> & { ageMillis: number | null })[];
   readonly tables: readonly {
     readonly title: string;
     readonly head: readonly string[];

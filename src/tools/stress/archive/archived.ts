@@ -1,7 +1,7 @@
 /** Waits for the archive of a cluster to catch up. */
 import type { Index } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import { archiveFigures } from '../../../ops/archive/service/status.ts';
+import { archiveStats } from '../../../ops/archive/service/status.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { until } from '../../cluster/until.ts';
 
@@ -12,6 +12,6 @@ export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
 
 export async function archivedThrough(cluster: Cluster, index: Index): Promise<void> {
   await until(`the archive to have entry ${index}`, async () =>
-    (archiveFigures(await askLeader(cluster))?.progress?.index ?? 0) >= index ? true : undefined,
+    (archiveStats(await askLeader(cluster))?.progress?.index ?? 0) >= index ? true : undefined,
   );
 }

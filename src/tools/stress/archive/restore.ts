@@ -1,20 +1,20 @@
 /** The end of a run with an archive: a new cluster is made from the store alone. */
-import { logsFigures } from '../../../apps/logs/server/status.ts';
+import { logsStats } from '../../../apps/logs/server/status.ts';
 import { ANYBODY } from '../../../net/rpc/status-queries.ts';
 import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
 import { scriptorium } from '../../cluster/command.ts';
 import { WrongAnswer } from '../answers.ts';
-import type { Figures, Servers } from '../target.ts';
+import type { Stats, Servers } from '../target.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 import type { HarmedStore } from './harmed-store.ts';
 
 /** `options`: how servers without an archive are started. Rejects with WrongAnswer if what is called archived cannot be restored. */
-export async function judgeRestore(
+export async function checkRestore(
   cluster: Cluster,
   store: HarmedStore,
   options: ClusterOptions,
-  judge: (restored: Servers) => Promise<void>,
-): Promise<Figures> {
+  check: (restored: Servers) => Promise<void>,
+): Promise<Stats> {
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
   const { harmed, mended } = store.counts;
@@ -34,14 +34,14 @@ export async function judgeRestore(
   try {
     await restored.startAll();
     const { address, http } = await restored.leader();
-    await judge({ workers: [address], http: [http], access: ANYBODY, tls: undefined });
+    await check({ workers: [address], http: [http], access: ANYBODY, tls: undefined });
   } catch (error) {
     (error as Error).message = `in the restored cluster: ${(error as Error).message}`;
     throw error;
   } finally {
     await restored.end();
   }
-  const storage = logsFigures(before)?.storage;
+  const storage = logsStats(before)?.storage;
   return {
     'archive: objects harmed for good': harmed,
     'archive: mended by the leader': mended,

@@ -87,14 +87,14 @@ export async function healFleet(fleet: Fleet): Promise<void> {
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
-/** Adds faults to `judged`, which is the same cluster as `joinCluster` gives it. */
+/** Adds faults to `joined`, which is the same cluster as `joinCluster` gives it. */
 export async function harmFleet(
   fleet: Fleet,
   contacts: Contacts,
-  judged: Target,
+  joined: Target,
   options: FleetOptions,
 ): Promise<Target> {
-  const data = options.allowRandomCommands ? null : await foreignData(judged.workers, judged.tls);
+  const data = options.allowRandomCommands ? null : await foreignData(joined.workers, joined.tls);
   if (data !== null)
     throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only judges');
   const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
@@ -106,7 +106,7 @@ export async function harmFleet(
   if (faults.includes('power-loss')) faults.push('power-loss'); // it comes in two kinds, by turns
   const next = orderOf(options.seed, faults);
   return {
-    ...judged,
+    ...joined,
     workers: workersOf(fleet),
     verify: () => fleet.hosts[0]!.scriptorium(['verify', '--cluster', 'cluster.json']),
     healthy: () => untilHealthy(fleet, fleet.hosts[0]!, (_, text) => options.onWaiting(text)),

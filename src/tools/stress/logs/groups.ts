@@ -15,9 +15,9 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Figures, type Servers } from '../target.ts';
+import { callerOf, type Stats, type Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
-import { GroupJudge } from './group-judge.ts';
+import { GroupChecker } from './group-checker.ts';
 import { messageOf } from './messages.ts';
 
 const JOBS = 'stress-jobs';
@@ -56,7 +56,7 @@ class GroupsWorkload implements Workload {
   readonly #random: Random;
   readonly #connections: readonly Caller[];
   readonly #clients: Clients;
-  readonly #judge = new GroupJudge(GROUP.maxDeliveries);
+  readonly #checker = new GroupChecker(GROUP.maxDeliveries);
   readonly #jobs: NamedLog;
   readonly #deadLetters: NamedLog;
   /** The group, as each consumer has it. */
@@ -117,7 +117,7 @@ class GroupsWorkload implements Workload {
       () => this.#hasProducerEnded && this.#status.floor === counts.appended && this.#open === 0,
     );
     await this.#clients.until('all dead letters', () => counts.dead >= this.#status.deadLetters);
-    this.#judge.finish(counts.appended);
+    this.#checker.finish(counts.appended);
   }
 
   /** The dead letters have been in packs for long. */
@@ -144,7 +144,7 @@ class GroupsWorkload implements Workload {
     if (count !== this.#counts.dead) throw new WrongAnswer(`${count} of ${this.#counts.dead} dead letters are left`);
   }
 
-  figures(): Figures {
+  stats(): Stats {
     const { appended, handled, acknowledged, again, released, abandoned, stale, dead } = this.#counts;
     return {
       'groups: jobs appended': appended,
@@ -186,7 +186,7 @@ class GroupsWorkload implements Workload {
   }
 
   async #consume(group: ConsumerGroup, random: Random): Promise<void> {
-    const received = this.#judge.beginReceive();
+    const received = this.#checker.beginReceive();
     const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
     // It may end without having written anything, so it is no proof that the cluster takes writes.
     const ending = await this.#clients.call('read', () => group.receive(options));
@@ -213,14 +213,14 @@ class GroupsWorkload implements Workload {
 
   async #handle(message: Message, random: Random): Promise<void> {
     checkJob(message);
-    this.#judge.handled(message);
+    this.#checker.handled(message);
     this.#counts.handled += 1;
     if (message.deliveries > 1) this.#counts.again += 1;
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
     // `work` does not tell whether its acknowledgement has counted, and the judge is stricter if it knows.
     if (random.chance(0.5)) await this.#acknowledge(message);
-    this.#judge.mayBeAcknowledged(message.index);
+    this.#checker.mayBeAcknowledged(message.index);
   }
 
   async #settle(message: Message, random: Random): Promise<void> {
@@ -243,8 +243,8 @@ class GroupsWorkload implements Workload {
     const ending = await this.#clients.call('write', () => message.ack());
     if (ending.kind === 'answered') {
       this.#counts[ending.value ? 'acknowledged' : 'stale'] += 1;
-      if (ending.value) this.#judge.acknowledged(message);
-    } else if (ending.kind === 'unknown') this.#judge.mayBeAcknowledged(message.index);
+      if (ending.value) this.#checker.acknowledged(message);
+    } else if (ending.kind === 'unknown') this.#checker.mayBeAcknowledged(message.index);
     this.#open -= 1;
   }
 
@@ -253,7 +253,7 @@ class GroupsWorkload implements Workload {
     for await (const { bytes } of this.#deadLetters.follow({ from: this.#counts.dead + 1, signal })) {
       const letter = parseDeadLetter(bytes);
       checkJob(letter);
-      this.#judge.deadLetter(letter);
+      this.#checker.deadLetter(letter);
       this.#counts.dead += 1;
       this.#clients.progressed();
     }
@@ -269,6 +269,6 @@ class GroupsWorkload implements Workload {
     this.#status = ending.value;
     if (floor <= KEPT_JOBS || floor === before) return;
     await this.#clients.call('write', () => this.#jobs.truncatePrefix(floor - KEPT_JOBS));
-    this.#judge.forget(floor - KEPT_JOBS);
+    this.#checker.forget(floor - KEPT_JOBS);
   }
 }

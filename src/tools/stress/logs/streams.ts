@@ -10,10 +10,10 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Figures, Servers } from '../target.ts';
+import type { Stats, Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import type { Message } from './messages.ts';
-import { type Bookmark, START, StreamJudge } from './stream-judge.ts';
+import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 
 /** How many messages each stream keeps. The quiet one shares packs with the others, and outlives their part of them. */
 const STREAMS = [
@@ -33,7 +33,7 @@ const BACKOFF = { initialDelay: 50, maxDelay: 200, multiplier: 2 };
 const CONTENT_TYPE = 'application/json';
 
 interface Stream {
-  readonly judge: StreamJudge;
+  readonly checker: StreamChecker;
   readonly keeps: number;
   readonly restMillis: number;
   /** Of the live readers. */
@@ -108,7 +108,7 @@ class StreamsWorkload implements Workload {
     this.#logs = new NamedLogs(client);
     this.#clients = new Clients(context.observe);
     this.#streams = STREAMS.map(({ name, ...rest }) => ({
-      judge: new StreamJudge(name, PRODUCERS),
+      checker: new StreamChecker(name, PRODUCERS),
       readers: this.#http.map(() => ({ at: START })),
       bookmarks: [START],
       ...rest,
@@ -132,7 +132,7 @@ class StreamsWorkload implements Workload {
     this.#isProducing = false;
     await this.#clients.until('the producers to end', () => this.#producers === 0);
     await this.#clients.until('the live readers to have all messages', () =>
-      this.#streams.every(({ judge, readers }) => readers.every(({ at }) => at.position === judge.acknowledged)),
+      this.#streams.every(({ checker, readers }) => readers.every(({ at }) => at.position === checker.acknowledged)),
     );
   }
 
@@ -153,7 +153,7 @@ class StreamsWorkload implements Workload {
     await this.#clients.until('all streams to be read again', () => reading === 0);
   }
 
-  figures(): Figures {
+  stats(): Stats {
     const { repeats, live, caughtUp, trims, gone } = this.#counts;
     return {
       'streams: messages acknowledged': this.#acknowledged,
@@ -170,7 +170,7 @@ class StreamsWorkload implements Workload {
   }
 
   get #acknowledged(): number {
-    return sum(this.#streams.map(({ judge }) => judge.acknowledged));
+    return sum(this.#streams.map(({ checker }) => checker.acknowledged));
   }
 
   /** Creates a stream, and starts its clients. */
@@ -190,7 +190,7 @@ class StreamsWorkload implements Workload {
     return 'done';
   }
 
-  #produce({ judge, restMillis }: Stream, handle: DurableStream, number: number): void {
+  #produce({ checker, restMillis }: Stream, handle: DurableStream, number: number): void {
     const clients = this.#clients;
     const random = this.#context.random.fork();
     let refusal: string | undefined;
@@ -212,10 +212,10 @@ class StreamsWorkload implements Workload {
       const startMillis = performance.now();
       // The protocol demands 400 for a request that overtakes the first one of a later epoch, so that one goes alone.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
-        producer.append(JSON.stringify(judge.next(number)));
+        producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
-      if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal}`);
-      judge.acknowledge(number);
+      if (refusal !== undefined) throw new WrongAnswer(`stream ${checker.name}: a producer was told: ${refusal}`);
+      checker.acknowledge(number);
       clients.answered('write', startMillis);
       hasRestarted = random.chance(0.01);
       if (hasRestarted) await producer.restart();
@@ -233,12 +233,12 @@ class StreamsWorkload implements Workload {
       reader.at = at;
       if (at.position > one.bookmarks.at(-1)!.position) one.bookmarks.push(at);
     });
-    if (ending === 'gone') throw new WrongAnswer(`stream ${one.judge.name}: ${reader.at.offset} is gone too early`);
+    if (ending === 'gone') throw new WrongAnswer(`stream ${one.checker.name}: ${reader.at.offset} is gone too early`);
   }
 
   async #catchUp(one: Stream, worker: string, from: Bookmark): Promise<Ending> {
     const startMillis = performance.now();
-    const end = one.judge.beginRead();
+    const end = one.checker.beginRead();
     let at = from;
     let ending: Ending = 'done';
     // Without a live mode, the client ends after one answer, which need not reach the tail.
@@ -251,7 +251,7 @@ class StreamsWorkload implements Workload {
       });
     if (ending === 'done') this.#clients.answered('read', startMillis);
     if (ending === 'gone') {
-      one.judge.gone(at.position);
+      one.checker.gone(at.position);
       this.#counts.gone += 1;
     }
     return ending;
@@ -276,9 +276,9 @@ class StreamsWorkload implements Workload {
         ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
           if (ending.signal.aborted) return;
-          if (!one.judge.canPlace({ position, offset: from.offset })) return resolve('gone');
+          if (!one.checker.canPlace({ position, offset: from.offset })) return resolve('gone');
           try {
-            position = one.judge.read(position, items);
+            position = one.checker.read(position, items);
             onBatch({ position, offset }, upToDate);
             this.#clients.progressed();
             if (live === false) resolve('done');
@@ -297,25 +297,25 @@ class StreamsWorkload implements Workload {
 
   /** Notes from time to time where the log ends, and trims to there when the live readers are far enough beyond. */
   #keepTrimming(one: Stream): void {
-    const { judge, keeps, readers } = one;
-    const log = this.#logs.log(judge.name);
+    const { checker, keeps, readers } = one;
+    const log = this.#logs.log(checker.name);
     const ends: { readonly index: number; readonly atLeast: number; readonly atMost: number }[] = [];
     let trimmed = 0;
     this.#clients.repeat(async () => {
       await pause(TRIM_REST_MILLIS);
       if (!this.#isProducing) return 'done';
-      const atLeast = judge.acknowledged;
+      const atLeast = checker.acknowledged;
       const status = await this.#clients.call('read', () => log.status());
-      if (status.kind === 'answered') ends.push({ index: status.value.lastIndex, atLeast, atMost: judge.sent });
+      if (status.kind === 'answered') ends.push({ index: status.value.lastIndex, atLeast, atMost: checker.sent });
       const slowest = Math.min(...readers.map(({ at }) => at.position));
       const end = ends.splice(0, ends.findLastIndex(({ atMost }) => atMost + keeps <= slowest) + 1).at(-1);
       if (end === undefined) return;
-      judge.mayTrim(end.atMost);
+      checker.mayTrim(end.atMost);
       if ((await this.#clients.call('write', () => log.truncatePrefix(end.index))).kind !== 'answered') return;
       this.#counts.trims += 1;
       // Offsets that this trim has cut off stay in use until the next one.
       one.bookmarks = one.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
-      judge.forget(trimmed);
+      checker.forget(trimmed);
       trimmed = end.atLeast;
       return;
     });
@@ -324,15 +324,15 @@ class StreamsWorkload implements Workload {
 
 type Ending = 'done' | 'gone' | 'failed';
 
-const urlOf = (worker: string, { judge }: Stream): string => `http://${worker}/v1/stream/${judge.name}`;
+const urlOf = (worker: string, { checker }: Stream): string => `http://${worker}/v1/stream/${checker.name}`;
 
 /** Rejects if a fault does not explain the error of a reader. */
-async function endingOf({ judge }: Stream, error: unknown): Promise<Ending> {
+async function endingOf({ checker }: Stream, error: unknown): Promise<Ending> {
   if (error instanceof WrongAnswer) throw error;
   const { status = 0, code, message } = error as Error & { readonly status?: number; readonly code?: string };
   if (status === 410) return 'gone';
   if ((status >= 400 && status < 500) || code === 'PARSE_ERROR')
-    throw new WrongAnswer(`stream ${judge.name}: a reader was told: ${message}`);
+    throw new WrongAnswer(`stream ${checker.name}: a reader was told: ${message}`);
   await pause(BACKOFF.initialDelay);
   return 'failed';
 }

@@ -51,7 +51,7 @@ async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
     closePhase: check,
     finish: check,
     readAgain: check,
-    figures: () => ({
+    stats: () => ({
       'packs written, at least': seen.packs,
       'bytes in them': seen.bytes,
       'packs given up': seen.packs - seen.live,

@@ -14,7 +14,7 @@ import { Clients } from '../clients.ts';
 import { SNAPSHOT_MARK } from '../releases.ts';
 import { callerOf, type Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
-import { ReplayJudge } from './judge.ts';
+import { ReplayChecker } from './checker.ts';
 
 const CALLERS = 6;
 const REST_MILLIS = 30;
@@ -37,7 +37,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   const { status: start } = await findLeader({ ...target.access, scribes: [], workers: target.workers });
   const callers = await Promise.all(Array.from({ length: CALLERS }, (_, number) => callerOf(target, number)));
   const clients = new Clients(context.observe);
-  const judge = new ReplayJudge();
+  const checker = new ReplayChecker();
   const copy = machine.copy();
   const next = machine.mix();
   const counts = { returned: 0, refused: 0, invalid: 0, failed: 0, checks: 0, states: 0, replayed: 0 };
@@ -49,14 +49,14 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
 
   async function call(caller: (typeof callers)[number]): Promise<'done' | undefined> {
     if (!isCalling && calling-- > 0) return 'done';
-    await pause(random.integer(0, REST_MILLIS + LAG_MILLIS * judge.waiting.size));
+    await pause(random.integer(0, REST_MILLIS + LAG_MILLIS * checker.waiting.size));
     const { command: source, input } = next();
     const bytes = source.bytesOf(input);
     const command = hash('sha1', bytes);
-    judge.allow(command, 1);
+    checker.allow(command, 1);
     // Only a batch tells the index of a command that throws.
     const ending = await clients.call('write', () => caller.proposeBatch([bytes]));
-    if (ending.kind === 'not-executed') judge.allow(command, -1);
+    if (ending.kind === 'not-executed') checker.allow(command, -1);
     if (ending.kind !== 'answered') return;
     const { firstIndex: index, results } = ending.value;
     const { outcome, answer: whole } = observe(machine.isTyped, () => {
@@ -66,14 +66,14 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     const answer = isScriptoriumError(results[0]) && results[0].code === 'TOO_LARGE' ? null : hash('sha1', whole);
     if (answer !== null) counts[outcome.ending] += 1;
     acknowledgedIndex = Math.max(acknowledgedIndex, index);
-    judge.acknowledged({ ...outcome, index, command, answer, text: `${source.textOf(input)} ${outcome.text}` });
+    checker.acknowledged({ ...outcome, index, command, answer, text: `${source.textOf(input)} ${outcome.text}` });
     return;
   }
 
   async function checkInvariants(): Promise<void> {
     if (machine.invariants.length === 0) return;
     const { broken, millis } = await copy.run({ checks: true });
-    if (broken !== null) throw new WrongAnswer(`after entry ${judge.index}, the invariant ${broken}`);
+    if (broken !== null) throw new WrongAnswer(`after entry ${checker.index}, the invariant ${broken}`);
     counts.checks += 1;
     checkMillis += millis;
   }
@@ -81,7 +81,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   async function onSnapshot({ index, pieces }: CommittedSnapshot): Promise<void> {
     const all = Array.from(pieces, (it) => new Uint8Array(it));
     await copy.run({ pieces: all.filter((it) => !SNAPSHOT_MARK.equals(it)) });
-    judge.restored(index);
+    checker.restored(index);
   }
 
   async function replay(): Promise<void> {
@@ -92,7 +92,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       // A restart shows what is kept outside the snapshot. It comes ever more seldom, since a module is never freed.
       if (machine.canSnapshot && Math.log2(++counts.replayed) % 3 === 2) await copy.run({ pieces: 'own' });
       const { applied } = await copy.run({ entries: [entry] });
-      judge.replayed({ ...applied[0]!, command: hash('sha1', entry.command) }, entry.index > start.commitIndex);
+      checker.replayed({ ...applied[0]!, command: hash('sha1', entry.command) }, entry.index > start.commitIndex);
       // Invariants of a large state get a quarter of the time, so that the replay keeps up.
       if (checkMillis < (performance.now() - startMillis) / 4) await checkInvariants();
       clients.progressed();
@@ -106,10 +106,10 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     await pause(POLL_MILLIS);
     for (const it of await digestsOf(target)) told.set(`${it.index} ${it.digest}`, it);
     for (const [key, { index, digest }] of told) {
-      if (index <= judge.index) told.delete(key);
-      const expected = judge.entries.findLast((entry) => entry.index <= index)?.digest;
+      if (index <= checker.index) told.delete(key);
+      const expected = checker.entries.findLast((entry) => entry.index <= index)?.digest;
       // Beyond the replay's last command there may be others.
-      if (expected === undefined || (index > judge.index && expected !== digest)) continue;
+      if (expected === undefined || (index > checker.index && expected !== digest)) continue;
       if (expected !== digest)
         throw new WrongAnswer(`not deterministic: after entry ${index}, a worker has another state than a replay`);
       if (index > comparedIndex) {
@@ -124,32 +124,32 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       for (const step of [replay, compareStates, ...callers.map((caller) => () => call(caller))]) clients.repeat(step);
     },
     served() {
-      const enough = judge.counts.replies + judge.waiting.size + REPLIES_BETWEEN;
-      return clients.until('calls to be answered and replayed', () => judge.counts.replies >= enough);
+      const enough = checker.counts.replies + checker.waiting.size + REPLIES_BETWEEN;
+      return clients.until('calls to be answered and replayed', () => checker.counts.replies >= enough);
     },
     closePhase: async () => clients.check(),
     async finish() {
       // The calls go on meanwhile: only a later command proves that a state differs, and is not just ahead.
-      const index = judge.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
+      const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;
-      await clients.until('all calls to be replayed', () => calling === 0 && judge.index >= acknowledgedIndex);
+      await clients.until('all calls to be replayed', () => calling === 0 && checker.index >= acknowledgedIndex);
       await checkInvariants();
       if (counts.returned === 0) throw new Error('the state machine refused every call; give inputs with --calls');
     },
     async readAgain(servers) {
       const isLast = ({ digest }: { digest: string }): boolean =>
-        judge.entries.some((entry) => entry.index >= acknowledgedIndex && entry.digest === digest);
+        checker.entries.some((entry) => entry.index >= acknowledgedIndex && entry.digest === digest);
       if (counts.states > 0)
         await until('the state of the replay', async () => (await digestsOf(servers)).find(isLast));
       clients.check();
     },
-    figures: () => ({
+    stats: () => ({
       'machine: calls that took effect': counts.returned,
       'machine: refused': counts.refused + counts.invalid,
       'machine: threw an error': counts.failed,
-      'machine: replies equal in the replay': judge.counts.replies,
-      'machine: compacted before their replay': judge.counts.skipped,
+      'machine: replies equal in the replay': checker.counts.replies,
+      'machine: compacted before their replay': checker.counts.skipped,
       'machine: states equal in the replay': counts.states,
       'machine: states that kept the invariants': counts.checks,
     }),

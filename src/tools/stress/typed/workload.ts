@@ -10,10 +10,10 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Figures, type Servers } from '../target.ts';
+import { callerOf, type Stats, type Servers } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { EVENTS } from './events.ts';
-import { type Answer, TypedJudge } from './judge.ts';
+import { type Answer, TypedChecker } from './checker.ts';
 import type { stressMachine } from './machine.ts';
 
 type StressMachine = ReturnType<typeof stressMachine>;
@@ -48,7 +48,7 @@ class TypedWorkload implements Workload {
   readonly #remotes: readonly Remote[];
   readonly #logs: NamedLogs;
   readonly #clients: Clients;
-  readonly #judge = new TypedJudge(CONNECTIONS);
+  readonly #checker = new TypedChecker(CONNECTIONS);
   readonly #counts = { calls: 0, repeated: 0, refused: 0, pushed: 0 };
   readonly #recent: KeyedCall[] = [];
   #isCalling = true;
@@ -71,8 +71,8 @@ class TypedWorkload implements Workload {
   }
 
   served(): Promise<void> {
-    const target = this.#judge.counts.fired + FIRED_BETWEEN;
-    return this.#clients.until('timers to fire', () => this.#judge.counts.fired >= target);
+    const target = this.#checker.counts.fired + FIRED_BETWEEN;
+    return this.#clients.until('timers to fire', () => this.#checker.counts.fired >= target);
   }
 
   async closePhase(): Promise<void> {
@@ -82,27 +82,27 @@ class TypedWorkload implements Workload {
   /** No call brings the time into the log any more, so the last timers depend on the leader. */
   async finish(): Promise<void> {
     const clients = this.#clients;
-    const judge = this.#judge;
+    const checker = this.#checker;
     this.#isCalling = false;
     await clients.until('all calls to be answered', () => this.#callers === 0);
     await clients
-      .until('timers and watchers', () => judge.counts.events >= this.#highestAnswer && judge.isSettled)
+      .until('timers and watchers', () => checker.counts.events >= this.#highestAnswer && checker.isSettled)
       .catch(() => clients.check()); // if the cluster still answers, the judge names what is missing
-    judge.finish(await this.#remotes[0]!.queries.count());
+    checker.finish(await this.#remotes[0]!.queries.count());
   }
 
   async readAgain({ workers, tls }: Servers): Promise<void> {
     await using client = await Client.connect({ workers, tls });
-    const judge = new TypedJudge(0);
+    const checker = new TypedChecker(0);
     for await (const { bytes } of new NamedLogs(client).log(EVENTS).read())
-      judge.event(JSON.parse(Buffer.from(bytes).toString()));
-    judge.finish(this.#judge.counts.events);
-    judge.finish(await machineClient<StressMachine>(client).queries.count());
+      checker.event(JSON.parse(Buffer.from(bytes).toString()));
+    checker.finish(this.#checker.counts.events);
+    checker.finish(await machineClient<StressMachine>(client).queries.count());
   }
 
-  figures(): Figures {
+  stats(): Stats {
     const { calls, repeated, refused, pushed } = this.#counts;
-    const { events, fired, cancelled, replaced, versions, acrossVersions } = this.#judge.counts;
+    const { events, fired, cancelled, replaced, versions, acrossVersions } = this.#checker.counts;
     return {
       'typed: calls': calls,
       'typed: repeated with their key': repeated,
@@ -132,7 +132,7 @@ class TypedWorkload implements Workload {
       if (isRepeated) this.#counts.repeated += 1;
       const ending = await this.#clients.call('write', () => answerOf(call, random.pick(this.#remotes)));
       if (ending.kind !== 'answered') continue;
-      this.#judge.answered(call.key, ending.value);
+      this.#checker.answered(call.key, ending.value);
       if (ending.value !== 'refused') this.#highestAnswer = Math.max(this.#highestAnswer, ending.value);
       break;
     }
@@ -157,9 +157,9 @@ class TypedWorkload implements Workload {
   }
 
   async #follow(): Promise<void> {
-    const options = { from: this.#judge.counts.events + 1, signal: this.#clients.signal };
+    const options = { from: this.#checker.counts.events + 1, signal: this.#clients.signal };
     for await (const { bytes } of this.#logs.log(EVENTS).follow(options)) {
-      this.#judge.event(JSON.parse(Buffer.from(bytes).toString()));
+      this.#checker.event(JSON.parse(Buffer.from(bytes).toString()));
       this.#clients.progressed();
     }
   }
@@ -168,7 +168,7 @@ class TypedWorkload implements Workload {
   async #watch(watcher: number, remote: Remote): Promise<void> {
     const { signal } = this.#clients;
     for await (const count of remote.watch.count(undefined, { signal })) {
-      this.#judge.watched(watcher, count);
+      this.#checker.watched(watcher, count);
       this.#counts.pushed += 1;
       this.#clients.progressed();
     }

@@ -2,9 +2,9 @@
 import { median } from '../../base/statistics.ts';
 
 /** Half of the figures differ from their median by more than this part of it. 0 without any. */
-export function spread(figures: readonly number[]): number {
-  const middle = median(figures);
-  return middle === null ? 0 : median(figures.map((figure) => Math.abs(figure - middle)))! / middle;
+export function spread(values: readonly number[]): number {
+  const middle = median(values);
+  return middle === null ? 0 : median(values.map((value) => Math.abs(value - middle)))! / middle;
 }
 
 export interface Range {
@@ -20,8 +20,8 @@ const TOLERANCE = 0.05;
  * Returns the range that holds the true median with a probability of at least 95 %, however the figures are distributed:
  * each of them is above or below it like the toss of a coin. Below six figures, the range is unbounded.
  */
-export function rangeOfMedian(figures: readonly number[]): Range {
-  const sorted = figures.toSorted((left, right) => left - right);
+export function rangeOfMedian(values: readonly number[]): Range {
+  const sorted = values.toSorted((left, right) => left - right);
   const count = sorted.length;
   let outside = 0;
   let skipped = 0;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { BankOperation, BankPhase } from '../../../src/tools/stress/bank.ts';
-import { judgeBank } from '../../../src/tools/stress/judge-bank.ts';
+import { checkBank } from '../../../src/tools/stress/check-bank.ts';
 
 /** A transfer from account 0 to account 1, answered with the balances given and the length of the ledger. */
 const transfer = (
@@ -73,7 +73,7 @@ describe('the judge of the bank', () => {
   ];
   for (const [name, phase, expected] of cases)
     test(name, () => {
-      const found = judgeBank(phase);
+      const found = checkBank(phase);
       if (expected === null) assert.equal(found, null);
       else assert.match(found ?? '', expected);
     });

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
-import { GroupJudge } from '../../../src/tools/stress/logs/group-judge.ts';
+import { GroupChecker } from '../../../src/tools/stress/logs/group-checker.ts';
 import { messageOf } from '../../../src/tools/stress/logs/messages.ts';
-import { START, StreamJudge } from '../../../src/tools/stress/logs/stream-judge.ts';
+import { START, StreamChecker } from '../../../src/tools/stress/logs/stream-checker.ts';
 
 const finds = (what: RegExp, run: () => unknown): void =>
   assert.throws(run, (error) => error instanceof WrongAnswer && what.test(error.message));
@@ -14,15 +14,15 @@ describe('the judge of a stream', () => {
   const b = (number: number) => messageOf('s', 1, number);
 
   /** Producer 0 has three messages acknowledged, and producer 1 has one on its way. */
-  function judge(): StreamJudge {
-    const made = new StreamJudge('s', 2);
+  function newChecker(): StreamChecker {
+    const made = new StreamChecker('s', 2);
     for (const producer of [0, 0, 0, 1]) made.next(producer);
     made.acknowledge(0);
     return made;
   }
 
   test('passes readers who agree, with or without what is not acknowledged', () => {
-    const it = judge();
+    const it = newChecker();
     it.beginRead()(it.read(0, [a(1), a(2), a(3)]));
     it.beginRead()(it.read(1, [a(2), a(3), b(1)]));
     it.mayTrim(2);
@@ -32,34 +32,34 @@ describe('the judge of a stream', () => {
   });
 
   test('cannot place the answer to a read from the start once the stream may be trimmed', () => {
-    const it = judge();
+    const it = newChecker();
     assert.equal(it.canPlace(START), true);
     it.mayTrim(2);
     assert.equal(it.canPlace(START), false);
     assert.equal(it.canPlace({ position: 1, offset: START.offset }), true, 'a live read that began before goes on');
   });
 
-  test('finds a gap', () => finds(/lost or out of order/, () => judge().read(0, [a(1), a(3)])));
-  test('finds a repeat', () => finds(/doubled/, () => judge().read(0, [a(1), b(1), a(1)])));
-  test('finds what was not sent', () => finds(/never sent/, () => judge().read(0, [b(1), b(2)])));
-  test('finds a changed text', () => finds(/never sent/, () => judge().read(0, [{ ...a(1), text: '?' }])));
+  test('finds a gap', () => finds(/lost or out of order/, () => newChecker().read(0, [a(1), a(3)])));
+  test('finds a repeat', () => finds(/doubled/, () => newChecker().read(0, [a(1), b(1), a(1)])));
+  test('finds what was not sent', () => finds(/never sent/, () => newChecker().read(0, [b(1), b(2)])));
+  test('finds a changed text', () => finds(/never sent/, () => newChecker().read(0, [{ ...a(1), text: '?' }])));
 
   test('finds readers who disagree, also after it has forgotten some', () => {
-    const it = judge();
+    const it = newChecker();
     it.read(0, [a(1), a(2), b(1)]);
     it.forget(1);
     finds(/changed/, () => it.read(1, [b(1)]));
   });
 
   test('finds an end before what was acknowledged, whether or not another reader has it', () => {
-    const it = judge();
+    const it = newChecker();
     finds(/lost: it ends at 2/, () => it.beginRead()(it.read(0, [a(1), a(2)])));
     it.read(2, [a(3)]);
     finds(/lost: it ends at 2/, () => it.beginRead()(2));
   });
 
   test('finds that more is gone than was trimmed', () => {
-    const it = judge();
+    const it = newChecker();
     it.mayTrim(2);
     finds(/nobody has trimmed/, () => it.gone(2));
   });
@@ -67,12 +67,12 @@ describe('the judge of a stream', () => {
 
 describe('the judge of a consumer group', () => {
   const job = (index: number, deliveries: number) => ({ index, deliveries });
-  const receive = (judge: GroupJudge, index: number, deliveries: number): void =>
-    judge.beginReceive()([job(index, deliveries)]);
+  const receive = (checker: GroupChecker, index: number, deliveries: number): void =>
+    checker.beginReceive()([job(index, deliveries)]);
 
   /** Job 2 is acknowledged, and job 3 is in its second delivery. */
-  function judge(): GroupJudge {
-    const made = new GroupJudge(3);
+  function newChecker(): GroupChecker {
+    const made = new GroupChecker(3);
     receive(made, 2, 1);
     made.acknowledged(job(2, 1));
     receive(made, 3, 2);
@@ -80,7 +80,7 @@ describe('the judge of a consumer group', () => {
   }
 
   test('passes answers that overtake each other or are lost', () => {
-    const it = new GroupJudge(3);
+    const it = new GroupChecker(3);
     const slow = it.beginReceive();
     receive(it, 2, 1);
     receive(it, 1, 2);
@@ -93,19 +93,19 @@ describe('the judge of a consumer group', () => {
     it.finish(3);
   });
 
-  test('finds a delivery that two got', () => finds(/two consumers/, () => receive(judge(), 3, 2)));
-  test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(judge(), 3, 4)));
-  test('finds a forgotten acknowledgement', () => finds(/after it was acknowledged/, () => receive(judge(), 2, 2)));
-  test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(judge(), 3, 1)));
+  test('finds a delivery that two got', () => finds(/two consumers/, () => receive(newChecker(), 3, 2)));
+  test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(newChecker(), 3, 4)));
+  test('finds a forgotten acknowledgement', () => finds(/after it was acknowledged/, () => receive(newChecker(), 2, 2)));
+  test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(newChecker(), 3, 1)));
   test('finds jobs out of order', () =>
-    finds(/first delivered after job 5/, () => judge().beginReceive()([job(5, 1), job(4, 1)])));
-  test('finds a stale acknowledgement that counts', () => finds(/a later one/, () => judge().acknowledged(job(3, 1))));
-  test('finds a job with two ends', () => finds(/is a dead letter now/, () => judge().deadLetter(job(2, 3))));
-  test('finds a dead letter that never ran', () => finds(/no handler has seen/, () => judge().deadLetter(job(4, 3))));
-  test('finds an early dead letter', () => finds(/after 2 deliveries/, () => judge().deadLetter(job(3, 2))));
+    finds(/first delivered after job 5/, () => newChecker().beginReceive()([job(5, 1), job(4, 1)])));
+  test('finds a stale acknowledgement that counts', () => finds(/a later one/, () => newChecker().acknowledged(job(3, 1))));
+  test('finds a job with two ends', () => finds(/is a dead letter now/, () => newChecker().deadLetter(job(2, 3))));
+  test('finds a dead letter that never ran', () => finds(/no handler has seen/, () => newChecker().deadLetter(job(4, 3))));
+  test('finds an early dead letter', () => finds(/after 2 deliveries/, () => newChecker().deadLetter(job(3, 2))));
 
   test('finds a skipped job, also among those that it may forget', () => {
-    const it = judge();
+    const it = newChecker();
     it.forget(2);
     finds(/job 1: lost/, () => it.finish(2));
   });

@@ -3,34 +3,34 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
 import type { Happening, LoggedEvent } from '../../../src/tools/stress/typed/events.ts';
-import { type Answer, TypedJudge } from '../../../src/tools/stress/typed/judge.ts';
+import { type Answer, TypedChecker } from '../../../src/tools/stress/typed/checker.ts';
 
-type Step = (judge: TypedJudge) => void;
+type Step = (checker: TypedChecker) => void;
 
 const event =
   (what: Happening, rest: Partial<Pick<LoggedEvent, 'sequence' | 'version' | 'atMillis'>> = {}): Step =>
-  (judge) =>
-    judge.event({ ...what, sequence: judge.counts.events + 1, version: 2, atMillis: 100, ...rest });
+  (checker) =>
+    checker.event({ ...what, sequence: checker.counts.events + 1, version: 2, atMillis: 100, ...rest });
 const set = (timer: string, millis = 0, call = timer): Step => event({ kind: 'set', call, timer, millis });
 const cancel = (timer: string, wasPending: boolean): Step => event({ kind: 'cancel', call: 'c', timer, wasPending });
 const fired = (timer: string, rest = {}): Step => event({ kind: 'fired', timer }, rest);
 const answered =
   (call: string, answer: Answer): Step =>
-  (judge) =>
-    judge.answered(call, answer);
+  (checker) =>
+    checker.answered(call, answer);
 const watched =
   (count: number): Step =>
-  (judge) =>
-    judge.watched(0, count);
+  (checker) =>
+    checker.watched(0, count);
 const finish =
   (count: number): Step =>
-  (judge) =>
-    judge.finish(count);
+  (checker) =>
+    checker.finish(count);
 
-function run(steps: readonly Step[]): TypedJudge {
-  const judge = new TypedJudge(1);
-  for (const step of steps) step(judge);
-  return judge;
+function run(steps: readonly Step[]): TypedChecker {
+  const checker = new TypedChecker(1);
+  for (const step of steps) step(checker);
+  return checker;
 }
 
 test('a history without faults passes', () => {

@@ -8,7 +8,7 @@ export type Answered = Outcome & { index: number; command: string; answer: strin
 /** Many more than are applied while one call waits. */
 const KEPT_ENTRIES = 20_000;
 
-export class ReplayJudge {
+export class ReplayChecker {
   readonly counts = { replies: 0, skipped: 0 };
   /** How far the replay has come. */
   index = 0;

@@ -42,7 +42,7 @@ const RULES = [
 ];
 
 /** Returns the worst first. */
-export function judge(facts: Facts): readonly Alarm[] {
+export function checkHealth(facts: Facts): readonly Alarm[] {
   const all = RULES.flatMap((rule) => rule(facts));
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }

@@ -21,7 +21,7 @@ interface Job {
 
 const hasEnded = (job: Job | undefined): boolean => job !== undefined && (job.end !== null || job.mayBeAcknowledged);
 
-export class GroupJudge {
+export class GroupChecker {
   readonly #maxDeliveries: number;
   readonly #jobs = new Map<number, Job>();
   /** Counts events, to tell which came before which. */

@@ -14,7 +14,7 @@ export interface Bookmark {
 
 export const START: Bookmark = { position: 0, offset: '-1' };
 
-export class StreamJudge {
+export class StreamChecker {
   readonly name: string;
   /** For each producer, the number of its last message that was sent, acknowledged and read. */
   readonly #sent: number[];

@@ -23,7 +23,7 @@ const describe = ({ client, action, startedAt, ending }: BankOperation): string 
 };
 
 /** What is wrong, in words, or null. */
-export function judgeBank({ operations, ledger }: BankPhase): string | null {
+export function checkBank({ operations, ledger }: BankPhase): string | null {
   const transfers = new Map<number, BankOperation>();
   for (const operation of operations)
     if (operation.action.kind === 'transfer') transfers.set(operation.action.id, operation);

@@ -25,8 +25,8 @@ import {
   updateArchiveAlarms,
 } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
-import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
-import { JUDGED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
+import { healthOf, checkHealth } from '../../../src/ops/operator/health/checker.ts';
+import { DERIVED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import { lastingOf } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
@@ -206,8 +206,8 @@ const REPORTED = [
   UNREACHABLE_ARCHIVE,
 ];
 const OF_SERVICES = [...REPORTED, ...SOUND_SERVICES.kinds];
-const ALL_JUDGED_ALARMS = {
-  ...JUDGED_ALARMS,
+const ALL_ALARMS = {
+  ...DERIVED_ALARMS,
   ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
 };
 const FAILING = raised(FAILED_SERVICE, 'the service mail fails').alarms[0]!;
@@ -570,11 +570,11 @@ const PROBLEMS = new Map([
     state: 'failed',
     alarms: [FAILING],
   }),
-  ...each('ScrubFigures', (scrub) => archiving({ scrub } as never), { damaged: 1, lostPacks: 1, missing: 1 }),
+  ...each('ScrubStats', (scrub) => archiving({ scrub } as never), { damaged: 1, lostPacks: 1, missing: 1 }),
   ...each('SnapshotsStatus', (it) => ({ w1: { snapshots: { ...LEADER.snapshots, ...it } } }), { lastError: 'x' }),
   ...each('SparesStatus', (it) => ({ w1: { spares: { ...SPARES, ...it } } }), { spares: [SILENT_SPARE], waiting: 'x' }),
   ...each('TcpStatus', (it) => ({ w1: { links: linksTo({ ...SOUND, ...it }) } }), { lostPackets: 900 }),
-  ...each('TimerFigures', timing, { unresolved: 1 }),
+  ...each('TimerStats', timing, { unresolved: 1 }),
   ...each('TimersStatus', timing, { lateMillis: 60_000 }),
   ...each('WorkerStatus', (w1) => ({ w1 }), {
     deploy: { wanted: 'ab', refusal: 'x' },
@@ -592,12 +592,12 @@ const PROBLEMS = new Map([
 
 describe('the judge', () => {
   test('finds nothing wrong with a sound cluster', () => {
-    assert.deepEqual(judge(factsWith({ w1: { alarms: SOUND_SERVICES.list() } })), []);
+    assert.deepEqual(checkHealth(factsWith({ w1: { alarms: SOUND_SERVICES.list() } })), []);
   });
 
   for (const [fault, planted, code, subject, message] of FAULTS)
     test(`finds ${fault}, and nothing else`, () => {
-      const found = judge(factsWith(planted));
+      const found = checkHealth(factsWith(planted));
       assert.deepEqual(
         found.map((one) => [one.code, one.subject]),
         [[code, subject]],
@@ -606,10 +606,10 @@ describe('the judge', () => {
     });
 
   for (const [what, planted] of Object.entries(HARMLESS))
-    test(`finds nothing in ${what}`, () => assert.deepEqual(judge(factsWith(planted)), []));
+    test(`finds nothing in ${what}`, () => assert.deepEqual(checkHealth(factsWith(planted)), []));
 
   test('lets a rolling restart go on only while every scribe counts', () => {
-    const healthWith = (planted: Planted) => healthOf(judge({ cluster: factsWith(planted).cluster }));
+    const healthWith = (planted: Planted) => healthOf(checkHealth({ cluster: factsWith(planted).cluster }));
     const lagging = { w1: { settledIndex: 900, scribes: following(800) } };
     for (const planted of [silentB(null), lagging, { b: { state: 'joining' } }, { b: { noSpace: true } }] as const)
       assert.equal(healthWith(planted), 'bad');
@@ -618,7 +618,7 @@ describe('the judge', () => {
 
   test('lets `check` keep sight of an alarm that gets worse, or comes and goes, and pass over a restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
-      lastingOf(polls.map((planted) => judge(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
+      lastingOf(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
     const failing = (lagMillis: number) => ({
       w1: { alarms: [...archiving({ lagMillis }).w1!.alarms!, ...raised(FAILING_ARCHIVE, 'archiving fails').alarms] },
     });
@@ -635,11 +635,11 @@ describe('the judge', () => {
 
   test('does not hear a former leader about the cluster', () => {
     const w2 = { ...archiving({ lagMillis: 12_000 }).w1, role: 'leader', term: LEADER.term - 1 } as const;
-    assert.deepEqual(judge(factsWith({ w2 })), []);
+    assert.deepEqual(checkHealth(factsWith({ w2 })), []);
   });
 
   test('leaves out the malformed status of a service, but not one with the fields of a later version', () => {
-    const mail = { figures: { sent: 3, by: {} }, later: 1 };
+    const mail = { stats: { sent: 3, by: {} }, later: 1 };
     const malformed = [null, 'text', { lines: 'text' }, { tables: [{}] }];
     const facts = factsWith({ w2: { services: { ...malformed, mail } as never } });
     assert.deepEqual(describeServices(facts.cluster.workers), { lines: ['mail: sent 3'], tiles: [], tables: [] });
@@ -654,37 +654,37 @@ describe('the judge', () => {
       { later: 1 },
     ];
     const alarms = [null, ...changes.map((change) => ({ ...FAILING, ...change }))] as never;
-    assert.deepEqual(judge(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
   });
 
   test('does not let a server raise an alarm in the name of another', () => {
     const alarms = [{ ...FAILING, subject: 'scribe a', server: 'scribe a', state: 'fenced' }];
-    assert.deepEqual(judge(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
   });
 
   test('bounds the number and the texts of the alarms of a peer', () => {
     const alarms = Array(5000).fill({ ...FAILING, remedy: '\n'.repeat(5000) });
-    const found = judge(factsWith({ w2: { alarms } }));
+    const found = checkHealth(factsWith({ w2: { alarms } }));
     assert.equal(found.length, 2048);
     assert.equal(found[0]!.remedy, ' '.repeat(1000));
   });
 
   test('shows every problem that a status can hold', () => {
     assert.deepEqual(problemFields().toSorted(), [...PROBLEMS.keys()].toSorted());
-    for (const [field, planted] of PROBLEMS) assert.ok(judge(factsWith(planted)).length > 0, `nothing shows ${field}`);
-    for (const code of Object.values(DETAILS)) assert.ok(code in ALL_JUDGED_ALARMS, code);
+    for (const [field, planted] of PROBLEMS) assert.ok(checkHealth(factsWith(planted)).length > 0, `nothing shows ${field}`);
+    for (const code of Object.values(DETAILS)) assert.ok(code in ALL_ALARMS, code);
   });
 
   test('has a test for each alarm', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));
-    for (const problem of PROBLEMS.values()) for (const { code } of judge(factsWith(problem))) planted.add(code);
-    assert.deepEqual([...planted].toSorted(), Object.keys(ALL_JUDGED_ALARMS).toSorted());
+    for (const problem of PROBLEMS.values()) for (const { code } of checkHealth(factsWith(problem))) planted.add(code);
+    assert.deepEqual([...planted].toSorted(), Object.keys(ALL_ALARMS).toSorted());
   });
 
   test('takes this machine for wrong if all others agree', () => {
     const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
     assert.deepEqual(
-      judge(factsWith({ clocks })).map(({ subject, message }) => [subject, message]),
+      checkHealth(factsWith({ clocks })).map(({ subject, message }) => [subject, message]),
       [['clock of this machine', 'it is 1 min 30 s ahead of the others']],
     );
   });
@@ -694,6 +694,6 @@ describe('the judge', () => {
       const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
       return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
     });
-    assert.deepEqual(Object.fromEntries(told), ALL_JUDGED_ALARMS);
+    assert.deepEqual(Object.fromEntries(told), ALL_ALARMS);
   });
 });

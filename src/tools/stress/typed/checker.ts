@@ -11,7 +11,7 @@ interface Timer {
   readonly sequence: number;
 }
 
-export class TypedJudge {
+export class TypedChecker {
   readonly counts = { events: 0, fired: 0, cancelled: 0, replaced: 0, versions: 0, acrossVersions: 0 };
   readonly #pending = new Map<string, Timer>();
   #lastFired: Timer = { dueMillis: 0, sequence: 0 };
